@@ -10,6 +10,7 @@ import (
 	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
 	"warren/internal/sortby"
+	"warren/mq"
 	"warren/mq/queuearg"
 )
 
@@ -107,14 +108,13 @@ func selectNewDefinitions(v *meta.View, st *state, localDefs, remoteDefs []defin
 // is therefore safe to interrupt after any policy.
 func selectPolicies(missing []definition, current policy.Set, remoteDefs inventory, localDefs []definition) (selected []definition, notes []string) {
 	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
-	rateKey := queuearg.Argument(queuearg.DeliveryRate).Key()
 	remoteTargets, localTargets := targetsOf(remoteDefs.defs), targetsOf(localDefs)
 	for _, d := range missing {
 		p, reason := d.asPolicy(), ""
 		next := current.With(p)
 		onlyType, _ := remoteDefs.broker.QueueType(p)
-		if _, limitsRate := p.Definition.Get(rateKey); limitsRate {
-			reason = "RabbitMQ refuses the key " + rateKey + ": set the policy there without it"
+		if own := slices.IndexFunc(p.Definition, func(f mq.Field) bool { return queuearg.PolicyKey(f.Key).Own }); own >= 0 {
+			reason = "RabbitMQ refuses the key " + p.Definition[own].Key + ": set the policy there without it"
 		} else if risks := current.RisksOf(next, remoteDefs.broker.MatchingTargets(p, remoteTargets)); len(risks) > 0 {
 			reason = fmt.Sprintf("it would change the %s of RabbitMQ's %s, and could discard messages: set it there if you need it", risks[0].Key, risks[0].Target)
 		} else if t, ok := findQueueOfOtherType(p, onlyType, localTargets); ok { // the next poll would import it again, restricted to one queue type

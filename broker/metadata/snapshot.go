@@ -57,7 +57,7 @@ func diffViews(oldView, newView *meta.View) (changes []meta.Change) {
 			changes = append(changes, meta.QueueDeleted{Queue: q})
 		case len(meta.CompareDeclarations(q.Durable, q.Args, current.Durable, current.Args)) > 0:
 			changes = append(changes, meta.QueueChanged{Queue: current})
-		case q.PausedMs != current.PausedMs, q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
+		case q.PausedMs != current.PausedMs, len(q.Policies())+len(current.Policies()) > 0:
 			changes = append(changes, meta.QueueChanged{Queue: current}) // possibly spurious, which is harmless
 		}
 	}

@@ -1,24 +1,66 @@
 package meta
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"warren/mq"
 	"warren/mq/queuearg"
 )
 
-// appliedPolicies are the policies in effect for a queue or an exchange. Either may be nil.
-type appliedPolicies struct{ policy, operator *Policy }
+// appliedPolicies are the policies in effect for a queue or an exchange: the regular ones by rank, and then the
+// operator policies. The slice is immutable.
+type appliedPolicies []*Policy
 
-// Policy returns the policy in effect for the queue, or nil.
-func (q *Queue) Policy() *Policy { return q.policies.policy }
+// claimedBy returns the first policy of a kind that has one of the claims, or nil.
+func (a appliedPolicies) claimedBy(operator bool, c claims) *Policy {
+	for _, p := range a {
+		if p.Operator == operator && p.claims&c != 0 {
+			return p
+		}
+	}
+	return nil
+}
 
-// OperatorPolicy returns the operator policy in effect for the queue, or nil.
-func (q *Queue) OperatorPolicy() *Policy { return q.policies.operator }
+// principal returns the policy of a kind that RabbitMQ's tools show, or nil. They have room for only one.
+func (a appliedPolicies) principal(operator bool) *Policy {
+	return cmp.Or(a.claimedBy(operator, rabbitMQKeys), a.claimedBy(operator, allKeys))
+}
+
+// Policy returns the policy that gives the queue RabbitMQ's keys, or else another one that applies, or nil.
+func (q *Queue) Policy() *Policy { return q.policies.principal(false) }
+
+// OperatorPolicy is like Policy, for operator policies.
+func (q *Queue) OperatorPolicy() *Policy { return q.policies.principal(true) }
+
+// Policies returns all policies that apply to the queue. The caller must not modify the result.
+func (q *Queue) Policies() []*Policy { return q.policies }
+
+// PolicyBehind returns the policy whose value for an argument is in effect, or nil.
+func (q *Queue) PolicyBehind(argument string) *Policy {
+	effective, isSet := q.EffectiveArgs().Get(argument)
+	if !isSet {
+		return nil
+	}
+
+	key := strings.TrimPrefix(argument, "x-")
+	for _, operator := range [...]bool{true, false} {
+		p := q.policies.claimedBy(operator, claimOf(key))
+		if p == nil {
+			continue
+		}
+		if value, _ := p.Definition.Get(key); fmt.Sprint(value) == fmt.Sprint(effective) { // numbers may have different types
+			return p
+		}
+	}
+	return nil
+}
 
 // EffectiveArgs returns the queue's declared arguments merged with its policies. The result is precomputed.
 func (q *Queue) EffectiveArgs() mq.Table {
-	if q.policies == (appliedPolicies{}) {
+	if len(q.policies) == 0 {
 		return q.Args
 	}
 	return q.effectiveArgs
@@ -30,11 +72,11 @@ func (q *Queue) setPolicies(a appliedPolicies) {
 }
 
 // Policy returns the policy in effect for the exchange, or nil.
-func (x *Exchange) Policy() *Policy { return x.policies.policy }
+func (x *Exchange) Policy() *Policy { return x.policies.principal(false) }
 
 // EffectiveArgs returns the exchange's declared arguments merged with its policy.
 func (x *Exchange) EffectiveArgs() mq.Table {
-	if x.policies == (appliedPolicies{}) {
+	if len(x.policies) == 0 {
 		return x.Args
 	}
 	return x.effectiveArgs
@@ -47,30 +89,29 @@ func (x *Exchange) setPolicies(a appliedPolicies) {
 
 // PolicyArgs returns the effective arguments that a queue would have if it were declared with name and args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
-	ps, _ := lookUp(&v.rankedPolicies, []byte(vhost))
-	return ps.match(KindOf(args), name).mergeInto(args, "x-")
+	return v.policiesOf(vhost).match(KindOf(args), name).mergeInto(args, "x-")
 }
 
 // WithPolicies returns the record that a queue would have if it were declared.
 func (v *View) WithPolicies(q Queue) *Queue {
-	ps, _ := lookUp(&v.rankedPolicies, []byte(q.VHost))
-	q.setPolicies(ps.match(KindOf(q.Args), q.Name))
+	q.setPolicies(v.policiesOf(q.VHost).match(KindOf(q.Args), q.Name))
 	return &q
 }
 
 // ArgsWithPolicies returns the effective arguments of a queue or an exchange of the given kind. Either policy may be
 // nil.
 func ArgsWithPolicies(policy, operator *Policy, kind string, args mq.Table) mq.Table {
+	a := slices.DeleteFunc(appliedPolicies{policy, operator}, func(p *Policy) bool { return p == nil })
 	if kind == ApplyToExchanges {
-		return appliedPolicies{policy, operator}.mergeInto(args, "")
+		return a.mergeInto(args, "")
 	}
-	return appliedPolicies{policy, operator}.mergeInto(args, "x-")
+	return a.mergeInto(args, "x-")
 }
 
 // mergeInto returns args merged with the policies. An argument's key is prefix plus the policy key. If both
 // set a key, its queuearg.Merge rule selects the value; for a stream the policy wins.
 func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
-	if a.policy == nil && a.operator == nil {
+	if len(a) == 0 {
 		return args
 	}
 	out, stream := slices.Clone(args), prefix != "" && DeclaresStream(args)
@@ -91,19 +132,38 @@ func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 }
 
 func (a appliedPolicies) mergedDefinition() mq.Table {
-	if a.operator == nil {
-		return a.policy.Definition
-	}
-	if a.policy == nil {
-		return a.operator.Definition
-	}
-	out := slices.Clone(a.policy.Definition)
-	for _, f := range a.operator.Definition {
+	out := a.definition(false)
+	for _, f := range a.definition(true) {
 		at := slices.IndexFunc(out, func(old mq.Field) bool { return old.Key == f.Key })
 		if at < 0 {
 			out = append(out, f)
 		} else {
 			out[at].Value = queuearg.PolicyKey(f.Key).Merge.OfPolicies(out[at].Value, f.Value)
+		}
+	}
+	return out
+}
+
+// definition returns the keys that the policies of one kind contribute.
+func (a appliedPolicies) definition(operator bool) (out mq.Table) {
+	for _, p := range a {
+		if p.Operator != operator {
+			continue
+		}
+		for _, f := range p.Definition {
+			if a.claimedBy(operator, claimOf(f.Key)) == p {
+				out = append(out, f)
+			}
+		}
+	}
+	return out
+}
+
+// PolicyValues returns the keys of the queue's policies with their effective values.
+func (q *Queue) PolicyValues() (out mq.Table) {
+	for _, f := range slices.Concat(q.policies.definition(false), q.policies.definition(true)) {
+		if v, ok := q.EffectiveArgs().Get("x-" + f.Key); ok {
+			out = append(out, mq.Field{Key: f.Key, Value: v})
 		}
 	}
 	return out

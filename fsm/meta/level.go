@@ -16,6 +16,11 @@ import (
 // LevelNewest is the level of this build. All work that follows the last release shares it.
 const LevelNewest = 30
 
+// The levels from which a feature may be used.
+const (
+	levelOwnPolicyKeys = 30 // Warren's own policy keys neither displace others nor are displaced
+)
+
 // LevelOldest is the level of the last release, and the lowest at which this build serves.
 const LevelOldest = 29
 
@@ -38,6 +43,13 @@ func CheckLevel(clusterLevel, buildLevel int) error {
 		return nil
 	}
 	return fmt.Errorf("the cluster uses feature level %d, but this version supports only level %d: run a newer version of Warren", clusterLevel, buildLevel)
+}
+
+// enableFeatures follows each rise of the level.
+func (s *State) enableFeatures(oldLevel int) {
+	if oldLevel < levelOwnPolicyKeys && s.level() >= levelOwnPolicyKeys {
+		s.applyDisplacedPolicies()
+	}
 }
 
 // Level returns the cluster's feature level.

@@ -95,9 +95,11 @@ func (s *State) settingPut(op SettingPut) Result {
 	if old, ok := s.settings.get([]byte(op.Name)); ok && old.Value == op.Value {
 		return Result{Value: false}
 	}
+	oldLevel := s.level()
 	s.settings.put([]byte(op.Name), (*Setting)(&op))
 	s.dropOriginNameIfRenamed(op.Name)
 	s.startTrashIfWanted(op.Name)
+	s.enableFeatures(oldLevel)
 	s.emit(SettingsChanged{})
 	return Result{Value: true}
 }

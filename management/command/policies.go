@@ -29,8 +29,10 @@ func policyCommands() []Command {
 			Name: "set_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
 			Help: "Create or replace a policy",
 			Details: "A policy configures the queues and exchanges whose names match the regular expression <pattern>. If several policies match, " +
-				"only the one with the highest priority applies. <definition> is a JSON object with the keys below. To see the effect first, " +
-				"use preview_policy. The trash keeps what a new length limit drops at once.\n" +
+				"only the one with the highest priority applies. The keys keep-acknowledged and max-delivery-rate are the exception: they apply " +
+				"beside any other policy. <definition> is a JSON object with the keys below.\n" +
+				"The command names the settings that queues lose, and counts the messages that a new limit drops at once. The trash " +
+				"keeps those. To see the effect first, use preview_policy.\n" +
 				"RabbitMQ's mirroring keys (ha-*) are accepted and have no effect.",
 			Examples: []string{
 				`set_policy --apply-to queues lengths '^logs\.' '{"max-length": 100000}'`,
@@ -40,7 +42,7 @@ func policyCommands() []Command {
 			Options:   append(policyOptions(), permanentOption()),
 			Keys:      policyKeys(queuearg.RegularPolicy),
 			AllowedTo: VHostAdministrators,
-			Do:        newAction((*task).setPolicy),
+			Do:        newAction(explainTask.setPolicy),
 			Banner:    bannerf(`Setting policy "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
 		{
@@ -50,7 +52,7 @@ func policyCommands() []Command {
 			NumArgs:   Count{1, 1},
 			Options:   []Option{permanentOption()},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction((*task).clearPolicy, requireVHost),
+			Do:        newAction(explainTask.clearPolicy, requireVHost),
 			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
@@ -71,7 +73,7 @@ func policyCommands() []Command {
 			NumArgs:  Count{3, 3},
 			Options:  append(policyOptions(), permanentOption()),
 			Keys:     policyKeys(queuearg.OperatorPolicy),
-			Do:       newAction((*task).setPolicy),
+			Do:       newAction(explainTask.setPolicy),
 			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
 		{
@@ -80,7 +82,7 @@ func policyCommands() []Command {
 			Examples: []string{"clear_operator_policy cap"},
 			NumArgs:  Count{1, 1},
 			Options:  []Option{permanentOption()},
-			Do:       newAction((*task).clearPolicy, requireVHost),
+			Do:       newAction(explainTask.clearPolicy, requireVHost),
 			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
@@ -133,13 +135,29 @@ func priorityOption(l *Line) string {
 
 func (t *task) isOperatorPolicy() bool { return strings.Contains(t.Verb, "operator_polic") }
 
-func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
+func policyKind(operator bool) string {
+	if operator {
+		return "operator policy"
+	}
+	return "policy"
+}
+
+func (t explainTask) setPolicy(ctx context.Context) (api.Reply, error) {
 	p, err := t.parsePolicy()
 	if err != nil {
 		return api.Reply{}, err
 	}
 
-	r, err := t.commitChange(ctx, meta.PolicySet{Policy: p})
+	op := meta.PolicySet{Policy: p}
+	if err := t.metadata.CheckChange(op); err != nil {
+		return api.Reply{}, err
+	}
+
+	outcome := t.describeOutcome(ctx, op)
+	r, err := t.commitChange(ctx, op)
+	if err == nil {
+		r.Warning = outcome
+	}
 	r.Trash = t.removal.OfObject(t.metadata.View(), meta.TrashedByPolicy, p.VHost, p.Name)
 	return r, err
 }
@@ -167,14 +185,13 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 	return p, nil
 }
 
-func (t *task) clearPolicy(ctx context.Context) (api.Reply, error) {
-	kind := "policy"
-	if t.isOperatorPolicy() {
-		kind = "operator policy"
+func (t explainTask) clearPolicy(ctx context.Context) (api.Reply, error) {
+	op := meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()}
+	outcome := t.describeOutcome(ctx, op)
+	r, err := t.commitRemoval(ctx, op, fmt.Sprintf("%s '%s' in vhost '%s'", policyKind(op.Operator), op.Name, op.VHost))
+	if err == nil {
+		r.Warning = cmp.Or(r.Warning, outcome)
 	}
-
-	r, err := t.commitRemoval(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
-		fmt.Sprintf("%s '%s' in vhost '%s'", kind, t.arg(0), t.VHost))
 	r.Trash = t.removal.OfObject(t.metadata.View(), meta.TrashedByPolicy, t.VHost, t.arg(0)) // a stricter policy may apply now
 	return r, err
 }

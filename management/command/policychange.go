@@ -119,12 +119,16 @@ func compareDamage(a, b PolicyChange) int {
 
 // compareQueue compares two records of a queue, of which q is from next.
 func compareQueue(old, q *meta.Queue, next *meta.View) (_ PolicyChange, isChanged bool) {
+	if slices.Equal(old.Policies(), q.Policies()) {
+		return PolicyChange{}, false
+	}
+
 	before, after := old.Policy(), q.Policy()
 	if before == after {
 		before, after = old.OperatorPolicy(), q.OperatorPolicy()
 	}
 	if before == after {
-		return PolicyChange{}, false
+		before, after = findLackingPolicy(old, q), findLackingPolicy(q, old)
 	}
 
 	changes := argumentChanges(old.EffectiveArgs(), q.EffectiveArgs())
@@ -138,6 +142,16 @@ func compareQueue(old, q *meta.Queue, next *meta.View) (_ PolicyChange, isChange
 		Arguments:              changes,
 		DisplacesDeadLettering: displacesDeadLettering(old, q, next),
 	}, true
+}
+
+// findLackingPolicy returns a policy of q that other lacks, or nil.
+func findLackingPolicy(q, other *meta.Queue) *meta.Policy {
+	for _, p := range q.Policies() {
+		if !slices.Contains(other.Policies(), p) {
+			return p
+		}
+	}
+	return nil
 }
 
 // displacesDeadLettering reports whether a queue loses its dead-letter exchange only because another policy takes
@@ -211,8 +225,7 @@ func describeSideEffects(changes []PolicyChange) []string {
 	if others := len(shortened) - 1; others > 0 {
 		affected += fmt.Sprintf(" and %d more", others)
 	}
-	return append(sentences, fmt.Sprintf("%s would lose keep-acknowledged or get a shorter one, which erases kept messages for good. "+
-		"To keep them, add the present value to the policy that would apply.", affected))
+	return append(sentences, fmt.Sprintf("%s would lose keep-acknowledged or get a shorter one, which erases kept messages for good.", affected))
 }
 
 func (c *PolicyChange) shortensKeepingAcks() bool {

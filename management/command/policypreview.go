@@ -25,12 +25,12 @@ func (t explainTask) previewPolicy(ctx context.Context) (r api.Reply, err error)
 
 func (t explainTask) previewClearPolicy(ctx context.Context) (api.Reply, error) {
 	op := meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.Options["operator"] != ""}
-	kind, find := "policy", t.view.Unfiltered().Policy
+	find := t.view.Unfiltered().Policy
 	if op.Operator {
-		kind, find = "operator policy", t.view.Unfiltered().OperatorPolicy
+		find = t.view.Unfiltered().OperatorPolicy
 	}
 	if find(op.VHost, op.Name) == nil {
-		return api.Reply{}, api.Refused(api.ExitUnavailable, "%s '%s' does not exist in vhost '%s'", kind, op.Name, op.VHost)
+		return api.Reply{}, api.Refused(api.ExitUnavailable, "%s '%s' does not exist in vhost '%s'", policyKind(op.Operator), op.Name, op.VHost)
 	}
 	return t.previewPolicyChange(ctx, op)
 }

@@ -102,22 +102,11 @@ func (e *changeEffects) noteOnPolicy(d meta.Difference) string {
 		return ""
 	}
 
-	key := strings.TrimPrefix(d.Name, "x-")
-	setsValue := func(p *meta.Policy) bool {
-		if p == nil {
-			return false
-		}
-		own, hasKey := p.Definition.Get(key)
-		return hasKey && bytes.Equal(api.FieldJSON(own), value)
+	p := e.after.PolicyBehind(d.Name)
+	if p == nil {
+		return ""
 	}
-
-	switch {
-	case setsValue(e.after.OperatorPolicy()):
-		return fmt.Sprintf("The operator policy '%s' sets %s to %s, and that value applies.", e.after.OperatorPolicy().Name, key, value)
-	case setsValue(e.after.Policy()):
-		return fmt.Sprintf("The policy '%s' sets %s to %s, and that value applies.", e.after.Policy().Name, key, value)
-	}
-	return ""
+	return fmt.Sprintf("The %s '%s' sets %s to %s, and that value applies.", policyKind(p.Operator), p.Name, strings.TrimPrefix(d.Name, "x-"), value)
 }
 
 // noteOnDeadLetters tells if dead letters would reach no queue, provided that the change makes or redirects any.

@@ -35,11 +35,12 @@ type Row struct {
 	PolicyRange Range  // replaces Range in a policy if it is not zero
 	Noun        string // the description in the policy error "VALUE is not a valid ..."
 
-	// Replicated state depends on the next three fields, on Support being StreamsOnly, and on the order of
+	// Replicated state depends on the next four fields, on Support being StreamsOnly, and on the order of
 	// the Compared rows. Changing any of them, or adding a row that sets one, requires a new feature level.
 	Compared bool // a redeclaration must have the same value
 	Merge    Merge
 	Streams  StreamSupport
+	Own      bool // RabbitMQ lacks this policy key, so it need not follow RabbitMQ's precedence; see meta.Policy
 
 	// Fixed is the reason why the argument of an existing queue cannot change. Without one, a queue's leader must apply a
 	// new value as it does that of a policy.
@@ -121,6 +122,16 @@ func Argument(name string) Row {
 // PolicyKey returns the row of a policy key, or the zero Row.
 func PolicyKey(key string) Row {
 	return findRow(func(r *Row) bool { return r.Policy != NoPolicy && r.Key() == key })
+}
+
+// OwnKeys returns the policy keys that only Warren has, in the order of the table.
+func OwnKeys() (keys []string) {
+	for _, row := range table {
+		if row.Own {
+			keys = append(keys, row.Key())
+		}
+	}
+	return keys
 }
 
 func findRow(match func(*Row) bool) Row {

@@ -112,7 +112,7 @@ var table = []Row{
 	{Name: "x-message-deduplication", Type: Boolean,
 		Fixed:       "a message is checked and recorded only when it arrives",
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
-	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true,
+	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true, Own: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "delivery rate. Must be an integer from 1 to 1000000000, in messages per second",
 		Description: "Maximum deliveries per second, over all consumers", Samples: []any{3, 10, 25}},
 	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
@@ -122,7 +122,7 @@ var table = []Row{
 		Fixed:       "a consumer's open transaction relies on it",
 		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},
 
-	{Name: KeepAcknowledged, Type: Age, AllowsZero: true, Invalid: "invalid_keep_acknowledged", Compared: true,
+	{Name: KeepAcknowledged, Type: Age, AllowsZero: true, Invalid: "invalid_keep_acknowledged", Compared: true, Own: true,
 		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "time to keep acknowledged messages. Must be a number and one of the units Y, M, D, h, m, s, such as 2h",
 		Description: "How long a durable queue keeps its acknowledged messages for a replay, such as 2h (units: Y, M, D, h, m, s)"},
 	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name", Streams: StreamIgnores,

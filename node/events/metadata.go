@@ -142,7 +142,7 @@ func (emit emitter) queueChanged(old, next *meta.Queue) {
 	case len(meta.CompareDeclarations(old.Durable, old.Args, q.Durable, q.Args)) > 0:
 		h["durable"], h["arguments"] = q.Durable, erlangTerms(definitions.GivenArguments(q))
 		emit("queue.updated", h)
-	case old.Policy() == q.Policy() && old.OperatorPolicy() == q.OperatorPolicy():
+	case slices.Equal(old.Policies(), q.Policies()):
 	case policy == nil:
 		emit("queue.policy.cleared", h)
 	default:

@@ -121,7 +121,7 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 	for _, key := range settingsBehind(b.Reason) {
 		value, isSet := q.EffectiveArgs().Get(key)
 		if isSet {
-			settings = append(settings, fmt.Sprintf("%s: %v%s", key, value, describeOrigin(q, key, value)))
+			settings = append(settings, fmt.Sprintf("%s: %v%s", key, value, describeOrigin(q, key)))
 		}
 	}
 	return strings.Join(settings, ", ")
@@ -150,13 +150,12 @@ func settingsBehind(reason string) []string {
 }
 
 // describeOrigin names the policy that gives an argument its value, or returns "".
-func describeOrigin(q *meta.Queue, key string, value any) string {
-	for _, p := range []*meta.Policy{q.OperatorPolicy(), q.Policy()} {
-		if defines(p, key, value) {
-			return " from policy " + p.Name
-		}
+func describeOrigin(q *meta.Queue, key string) string {
+	p := q.PolicyBehind(key)
+	if p == nil {
+		return ""
 	}
-	return ""
+	return " from policy " + p.Name
 }
 
 // defines reports whether a policy, which may be nil, gives an argument a value.

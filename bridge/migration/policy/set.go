@@ -105,7 +105,7 @@ func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
 		if definiteMatch != nil && (s.broker == Warren || r.Priority < definiteMatch.Priority) {
 			break
 		}
-		if r.mayMatch(s.broker, t) {
+		if !r.HasOnlyOwnKeys() && r.mayMatch(s.broker, t) {
 			if all = append(all, &r.Policy); !r.patternUnsupported {
 				definiteMatch = r
 			}

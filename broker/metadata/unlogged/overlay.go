@@ -194,7 +194,7 @@ func mergeChanges(old, next *meta.View, unlogged []meta.Unlogged, logged []meta.
 				merged = append(merged, meta.Edited[meta.Queue]{Old: was})
 			}
 			merged = append(merged, meta.QueueDeleted{Queue: was})
-		case was.Policy() != is.Policy() || was.OperatorPolicy() != is.OperatorPolicy():
+		case !slices.Equal(was.Policies(), is.Policies()):
 			merged = append(merged, meta.QueueChanged{Queue: is})
 		}
 	}

@@ -44,7 +44,7 @@ func (m *model) indexSettings() {
 func (m *model) combineSettings(name string, declarations []declaration, prefix string) (settings []setting) {
 	type combination struct {
 		span
-		policy, operator *ops.Step
+		policy, operator chosenPolicies
 	}
 	combinations := []combination{{span: allTime()}}
 	for _, policy := range sortedKeys(m.policies) {
@@ -56,9 +56,9 @@ func (m *model) combineSettings(name string, declarations []declaration, prefix 
 				case c.Empty():
 					continue
 				case applies && v.value.Op == ops.SetOperatorPolicy:
-					c.operator = v.value
-				case applies && (c.policy == nil || v.value.Priority > c.policy.Priority):
-					c.policy = v.value
+					c.operator.offer(v.value)
+				case applies:
+					c.policy.offer(v.value)
 				}
 				next = append(next, c)
 			}
@@ -68,7 +68,7 @@ func (m *model) combineSettings(name string, declarations []declaration, prefix 
 	for _, v := range declarations {
 		for _, c := range combinations {
 			if s := c.Intersect(v.span); !s.Empty() {
-				settings = append(settings, setting{s, v.value, v.creator, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
+				settings = append(settings, setting{s, v.value, v.creator, mergeArguments(v.value.Args, c.policy.keys(), c.operator.keys(), prefix)})
 			}
 		}
 	}
@@ -78,17 +78,44 @@ func (m *model) combineSettings(name string, declarations []declaration, prefix 
 	return settings
 }
 
+// chosenPolicies are the policies of one kind that apply. The rate is not displaced, and displaces nothing.
+type chosenPolicies struct{ ofRate, ofOthers *ops.Step }
+
+const rateKey = "max-delivery-rate"
+
+// offer must be called in the order of names.
+func (c *chosenPolicies) offer(p *ops.Step) {
+	outranks := func(other *ops.Step) bool { return other == nil || p.Priority > other.Priority }
+	hasRate := p.Args[rateKey] != nil
+	hasOthers := !hasRate || len(p.Args) > 1
+
+	if hasRate && outranks(c.ofRate) {
+		c.ofRate = p
+	}
+	if hasOthers && outranks(c.ofOthers) {
+		c.ofOthers = p
+	}
+}
+
+func (c chosenPolicies) keys() ops.Table {
+	keys := ops.Table{}
+	if c.ofOthers != nil {
+		maps.Copy(keys, c.ofOthers.Args)
+	}
+	if c.ofRate != nil {
+		keys[rateKey] = c.ofRate.Args[rateKey]
+	}
+	return keys
+}
+
 // mergeArguments uses the lowest of numeric values. For other values, an argument takes precedence over an
 // operator policy, and an operator policy over a policy.
-func mergeArguments(args ops.Table, policy, operator *ops.Step, prefix string) ops.Table {
+func mergeArguments(args, policy, operator ops.Table, prefix string) ops.Table {
 	merged := ops.Table{}
 	maps.Copy(merged, args)
-	for _, p := range []*ops.Step{operator, policy} {
-		if p == nil {
-			continue
-		}
-		for key, value := range p.Args {
-			n, isNumber := p.Args.Int(key)
+	for _, p := range []ops.Table{operator, policy} {
+		for key, value := range p {
+			n, isNumber := p.Int(key)
 			old, _ := merged.Int(prefix + key)
 			if merged[prefix+key] == nil || isNumber && n >= 0 && (n < old || old < 0) {
 				merged[prefix+key] = value

@@ -9,8 +9,8 @@ func (w *Workload) DeliveryControls() (steps []Step) {
 	for range 1 + g.rnd.IntN(3) {
 		queue := pick(g, g.queues[0], pick(g, g.queues...))
 		begin, end := Step{Op: PauseQueue, Queue: queue}, Step{Op: ResumeQueue, Queue: queue}
-		if g.chance(0.3) { // the lowest priority, so that it replaces no other policy
-			begin = Step{Op: SetPolicy, Name: "rate", Priority: -1, Pattern: pick(g, "^q", "^"+queue), Args: Table{"max-delivery-rate": pick(g, 100, 500)}}
+		if g.chance(0.3) {
+			begin = Step{Op: SetPolicy, Name: "rate", Priority: pick(g, -1, 9), Pattern: pick(g, "^q", "^"+queue), Args: Table{"max-delivery-rate": pick(g, 100, 500)}}
 			end = clearPolicyStep(begin)
 		}
 		steps = append(steps, pick(g, []Step{begin}, []Step{begin, end}, []Step{begin, end})...)
