@@ -12,6 +12,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/simtime"
 	"warren/management/api"
+	"warren/management/link"
 	"warren/mq"
 )
 
@@ -209,5 +210,24 @@ func TestConfiguredResponseHeaders(t *testing.T) {
 	}
 	if w := b.request("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
 		t.Errorf("PUT /api/whoami = %d with headers %v, want 405 with an Allow header", w.Code, w.Header())
+	}
+}
+
+func TestManagementPortNamesNothingInMetricsWithoutALogin(t *testing.T) {
+	b := newBrowser(t)
+	b.node.Links.All = []api.LinkStatus{{ID: api.LinkID{Kind: link.Shovel, VHost: "tenant", Name: "s"}}}
+
+	for _, perObject := range []bool{false, true} {
+		b.node.HTTPRestrictions = api.Restrictions{MetricNamesLogin: true, PerObjectMetrics: perObject}
+		for i, want := range []int{200, 401, 401, 200} {
+			w := b.request("GET", metricsPaths[i], "")
+			if w.Code != want || strings.Contains(w.Body.String(), "vhost=") {
+				t.Errorf("%s without a login = %d, want %d and no vhost", metricsPaths[i], w.Code, want)
+			}
+		}
+
+		if w := b.request("GET", "/metrics", "", basicAuthHeader("watch")...); !strings.Contains(w.Body.String(), `vhost="tenant"`) {
+			t.Errorf("/metrics with a login = %d, and lacks the link", w.Code)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 
 	"warren/management/api"
@@ -38,16 +39,29 @@ func metricsHandler(source Source, version string, log *slog.Logger) http.Handle
 	return mux
 }
 
-// metricsAuth returns the middleware that authorizes scrapes on the management port or the metrics port. If a
-// login is required, passwords are accepted even if the API rejects them, as in RabbitMQ.
-func (s *Server) metricsAuth(managementPort bool) func(http.Handler) http.HandlerFunc {
-	return func(h http.Handler) http.HandlerFunc {
+// metricsAuthorizer wraps the handler of a metrics route. totals is the handler for those who may see no name of a vhost
+// or of its objects, and is nil if the route has nothing else.
+type metricsAuthorizer func(all, totals http.Handler) http.HandlerFunc
+
+// metricsAuth authorizes scrapes on the management port or the metrics port. If a login is required, passwords are
+// accepted even if the API rejects them, as in RabbitMQ.
+func (s *Server) metricsAuth(managementPort bool) metricsAuthorizer {
+	return func(all, totals http.Handler) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			restrictions := s.source.API.Restrictions()
-			if isPublic(r) {
+			allNeedLogin := restrictions.MetricsLogin || managementPort && restrictions.ManagementMetricsLogin
+			namesNeedLogin := allNeedLogin || managementPort && restrictions.MetricNamesLogin
+			isAnonymous := r.Header.Get("Authorization") == ""
+
+			switch {
+			case isPublic(r):
 				http.NotFound(w, r)
-			} else if needsLogin := restrictions.MetricsLogin || managementPort && restrictions.ManagementMetricsLogin; !needsLogin || s.requireMonitor(w, r) {
-				h.ServeHTTP(w, r)
+			case !namesNeedLogin:
+				all.ServeHTTP(w, r)
+			case isAnonymous && !allNeedLogin && totals != nil:
+				totals.ServeHTTP(w, r)
+			case s.requireMonitor(w, r):
+				all.ServeHTTP(w, r)
 			}
 		}
 	}
@@ -72,9 +86,10 @@ func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 
 // registerMetrics adds RabbitMQ's four metrics endpoints. The registries of the last three are built on first
 // use, because most nodes never serve them.
-func registerMetrics(mux router, authorize func(http.Handler) http.HandlerFunc, source Source, version string) {
-	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, authorize(h)) }
-	aggregatedHandler := promhttp.HandlerFor(newRegistry(source, version, aggregatedEndpoint), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
+func registerMetrics(mux router, authorize metricsAuthorizer, source Source, version string) {
+	handle := func(path string, all http.HandlerFunc, totals http.Handler) { mux.Handle("GET "+path, authorize(all, totals)) }
+	aggregated, options := newRegistry(source, version, aggregatedEndpoint), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2}
+	aggregatedHandler := promhttp.HandlerFor(aggregated, options)
 	slots := make(chan struct{}, scrapesMax)
 	perObjectRegistry := sync.OnceValue(func() *prometheus.Registry { return newRegistry(source, version, "per-object") })
 	perObject := scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
@@ -84,14 +99,14 @@ func registerMetrics(mux router, authorize func(http.Handler) http.HandlerFunc, 
 		}
 		return objects.WriteAll(w, source.Metrics)
 	})
-	handle("/metrics/per-object", perObject)
+	handle("/metrics/per-object", perObject, nil)
 	handle("/metrics", func(w http.ResponseWriter, r *http.Request) {
 		if source.API.Restrictions().PerObjectMetrics {
 			perObject(w, r)
 		} else {
 			aggregatedHandler.ServeHTTP(w, r)
 		}
-	})
+	}, promhttp.HandlerFor(withoutNames(aggregated), options))
 	detailedRegistry := nodeRegistry(source.Metrics, version, "detailed")
 	handle("/metrics/detailed", func(w http.ResponseWriter, r *http.Request) {
 		q, err := objects.ParseQuery(r.URL.Query())
@@ -105,13 +120,25 @@ func registerMetrics(mux router, authorize func(http.Handler) http.HandlerFunc, 
 			}
 			return objects.WriteDetailed(w, source.Metrics, &q)
 		})(w, r)
-	})
+	}, nil)
 	memoryRegistry := nodeRegistry(source.Metrics, version, "memory-breakdown")
-	handle("/metrics/memory-breakdown", scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
+	memory := scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
 		f := source.Metrics.OwnFigures()
 		writeMemory(w, &f)
 		return writeFamilies(w, memoryRegistry(), isIdentityMetric)
-	}))
+	})
+	handle("/metrics/memory-breakdown", memory, memory)
+}
+
+// withoutNames omits the metrics about single vhosts and their objects. Each of those has the label vhost.
+func withoutNames(all prometheus.Gatherer) prometheus.GathererFunc {
+	isVHost := func(l *dto.LabelPair) bool { return l.GetName() == "vhost" }
+	namesVHost := func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), isVHost) }
+
+	return func() ([]*dto.MetricFamily, error) {
+		families, err := all.Gather()
+		return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return slices.ContainsFunc(f.GetMetric(), namesVHost) }), err
+	}
 }
 
 // newRegistry returns a registry with the metrics of the node, the Go runtime and the process, the latter

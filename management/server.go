@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"warren/internal/socket"
 	"warren/management/api"
 	"warren/management/budget"
 	"warren/management/command"
@@ -152,8 +155,14 @@ To manage the node from a shell, run "warren ctl". It supports rabbitmqctl's com
 	}
 }
 
-// serveStatus serves the cluster status. It names queues and nodes without a login, so it is restricted to
-// local clients, excluding those of a local proxy.
+func isFromOtherAccount(r *http.Request) bool {
+	local, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	remote, err := netip.ParseAddrPort(r.RemoteAddr)
+	return isTCP && err == nil && !isTunneled(r) && socket.PeerIsOtherAccount(local, net.TCPAddrFromAddrPort(remote))
+}
+
+// serveStatus serves the cluster status. It needs no login, so it is restricted to local clients, excluding those of a
+// local proxy. It names queues only to those who could read them in the data directory.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if !clientAddress(r).Loopback || isForwarded(r) {
 		writeHealth(w, http.StatusForbidden, "failed", "the status is available only to clients on the node's own host, and not through a proxy")
@@ -167,6 +176,9 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		maxQueues = n
+	}
+	if maxQueues > 0 && isFromOtherAccount(r) {
+		maxQueues = 0
 	}
 	select {
 	case s.statusSlots <- struct{}{}:

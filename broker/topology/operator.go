@@ -68,7 +68,8 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	case meta.VHostDelete:
 		ops = append(ops, meta.SettingDelete{Name: meta.VHostLimitsSetting(op.Name)})
 	case meta.UserDelete:
-		ops = append(ops, meta.SettingDelete{Name: meta.UserLimitsSetting(op.Name)}, meta.SettingDelete{Name: meta.UserAbsentSetting(op.Name)})
+		ops = append(ops, meta.SettingDelete{Name: meta.UserLimitsSetting(op.Name)})
+		ops = append(ops, c.View().MarkDeletedUser(op.Name)...)
 	}
 	results, err := proposeAudited(ctx, o.Catalog, ops...)
 	if err != nil {

@@ -84,7 +84,7 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, pendingVHosts int) (
 	view := c.View()
 	h, ok := op.(meta.VHostPut)
 	if !ok || view.VHost(h.Name) != nil {
-		return append([]meta.Op{op}, view.MarkNewUser(op)...), nil
+		return append([]meta.Op{op}, view.MarkNewUser(op, o.Catalog.NowMs())...), nil
 	}
 	if limit := o.VHosts.MaxVHosts; limit > 0 && pendingVHosts+len(slices.Collect(view.VHosts())) >= limit {
 		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, limit)
@@ -99,7 +99,7 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, pendingVHosts int) (
 		if err := o.CheckChange(op); err != nil {
 			return nil, fmt.Errorf("defaults of vhost '%s': %w", h.Name, err)
 		}
-		ops = append(append(ops, op), view.MarkNewUser(op)...)
+		ops = append(append(ops, op), view.MarkNewUser(op, o.Catalog.NowMs())...)
 	}
 	return ops, nil
 }

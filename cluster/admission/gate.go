@@ -1,8 +1,8 @@
 // Package admission decides which peers may use the cluster port without a secret, and when a cluster that
 // adopts a secret starts to require it. The handshake is in package port.
 //
-// These checks keep out a host that can merely reach the port. Only a secret keeps out a host that can forge
-// addresses, read traffic or take over the address of a member.
+// These checks keep out a host that can merely reach the port, and the other accounts of the node's machine.
+// Only a secret keeps out a host that can forge addresses, read traffic or take over the address of a member.
 package admission
 
 import (
@@ -105,7 +105,11 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	switch {
 	case !g.AllowsPlain() || g.IsAdoptingSecret() && !sameCluster:
 		return port.RequireSecret
-	case g.policy.AnyHost || peer.Host.IsLoopback():
+	case g.policy.AnyHost || g.trustedHosts.isAllowed(peer.Host):
+		return port.Admit
+	case peer.IsOtherAccount: // its host is this node's, and so says nothing
+		return g.decideByMembership(peer, sameCluster)
+	case peer.Host.IsLoopback():
 		return port.Admit
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
@@ -113,9 +117,15 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 		return port.Admit // the member has not sent its pass yet (see passes.go)
 	}
 	g.trustedHosts.refresh(ctx)
-	switch {
-	case g.trustedHosts.has(peer.Host):
+	if g.trustedHosts.has(peer.Host) {
 		return port.Admit
+	}
+	return g.decideByMembership(peer, sameCluster)
+}
+
+// decideByMembership is for a peer whose host does not admit it.
+func (g *Gate) decideByMembership(peer port.Peer, sameCluster bool) port.Verdict {
+	switch {
 	case sameCluster && g.isForgotten(peer.ID):
 		return port.Expelled
 	case sameCluster:

@@ -42,6 +42,13 @@ func (t *trustedHosts) has(host netip.Addr) bool {
 	return t.joinHosts[host] && time.Since(t.resolvedAt) < resolvedFor || time.Now().Before(t.allowedUntil[host])
 }
 
+// isAllowed reports whether allow_join has named a host.
+func (t *trustedHosts) isAllowed(host netip.Addr) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Now().Before(t.allowedUntil[host])
+}
+
 func (t *trustedHosts) allow(host netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,13 +10,16 @@ import (
 	"net/netip"
 
 	"warren/cluster/identity"
+	"warren/internal/socket"
 )
 
-// Peer is the remote end of a connection. Without a secret, all fields but Host are unverified.
+// Peer is the remote end of a connection. Without a secret, only Host and IsOtherAccount are verified.
 type Peer struct {
 	ID, ClusterID string
 	Host          netip.Addr
 	Incarnation   Incarnation
+	// IsOtherAccount is set if the peer is a process of this machine that could not read the node's files.
+	IsOtherAccount bool
 }
 
 // Verdict is a Gate's decision about a peer.
@@ -53,6 +56,10 @@ const undisclosedID = "(undisclosed)"
 // checkAdmission refuses a peer without a secret unless the gate admits it.
 func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error {
 	self := p.id.Get()
+	if _, isReal := p.network.(System); isReal {
+		peer.IsOtherAccount = socket.PeerIsOtherAccount(c.LocalAddr(), c.RemoteAddr())
+	}
+
 	verdict := p.gate.Decide(ctx, peer)
 	if verdict == Admit || verdict == Challenge && p.challengePeer(c, peer.ID) {
 		return nil

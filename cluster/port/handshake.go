@@ -91,7 +91,7 @@ var (
 	ErrBadRole      = fmt.Errorf("%w: the peer does not know the role", errHelloRefused)
 	ErrOtherCluster = fmt.Errorf("%w: the peer belongs to another cluster", errHelloRefused)
 	ErrSelf         = errors.New("the address is this node's own")
-	ErrNotAdmitted  = errors.New("without a cluster secret, a node admits only loopback, members and the hosts of its join list")
+	ErrNotAdmitted  = errors.New("without a cluster secret, a node admits only its own account on its machine, members and the hosts of its join list")
 	ErrExpelled     = errors.New("the peer reports that this node was removed from the cluster")
 )
 

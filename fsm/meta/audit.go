@@ -216,7 +216,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 // part of another request, are not.
 func isAuditedSetting(setting string) bool {
 	return setting != SessionKey && !IsRestoringSetting(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
-		!strings.HasPrefix(setting, userAbsentPrefix) && !strings.HasPrefix(setting, zonePrefix)
+		!strings.HasPrefix(setting, userAbsentPrefix) && !strings.HasPrefix(setting, userNamePrefix) && !strings.HasPrefix(setting, zonePrefix)
 }
 
 func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {

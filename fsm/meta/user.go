@@ -60,8 +60,8 @@ func UserAbsentSetting(user string) string {
 }
 
 // MarkNewUser returns the operations to propose together with op. If op creates a user, the result stores the
-// user's UserAbsentSetting. Otherwise it is empty.
-func (v *View) MarkNewUser(op Op) []Op {
+// user's UserAbsentSetting, and whether its name had an earlier owner. Otherwise it is empty.
+func (v *View) MarkNewUser(op Op, nowMs int64) []Op {
 	var name string
 	switch op := op.(type) {
 	case UserPut:
@@ -72,7 +72,43 @@ func (v *View) MarkNewUser(op Op) []Op {
 	if name == "" || v.User(name) != nil {
 		return nil
 	}
-	return []Op{SettingPut{Name: UserAbsentSetting(name), Value: strconv.FormatUint(v.index, 10)}}
+
+	ops := []Op{SettingPut{Name: UserAbsentSetting(name), Value: strconv.FormatUint(v.index, 10)}}
+	if _, wasUsed := v.Setting(usedNameSetting(name)); wasUsed {
+		ops = append(ops, SettingPut{Name: nameTakenSetting(name), Value: strconv.FormatInt(nowMs, 10)})
+	}
+	return ops
+}
+
+// MarkDeletedUser returns the operations to propose together with the deletion of a user.
+func (v *View) MarkDeletedUser(name string) []Op {
+	ops := []Op{SettingDelete{Name: UserAbsentSetting(name)}}
+	if v.Level() < levelUsedNames {
+		return ops
+	}
+	return append(ops, SettingDelete{Name: nameTakenSetting(name)}, SettingPut{Name: usedNameSetting(name), Value: "true"})
+}
+
+// userNamePrefix is the prefix of the settings that keep a deleted user's messages from a new user with its name.
+const userNamePrefix = "user-name-"
+
+// usedNameSetting exists once a user with the name was deleted. It must stay for good, because that user's queues can
+// reach the trash at any later time. A short hash therefore bounds the number of these settings. A name that merely has
+// the same hash loses only the access to what was removed before its user existed.
+func usedNameSetting(user string) string {
+	hash := sha256.Sum256([]byte(user))
+	return fmt.Sprintf("%sused:%x", userNamePrefix, hash[:2])
+}
+
+func nameTakenSetting(user string) string {
+	return fmt.Sprintf("%staken:%x", userNamePrefix, sha256.Sum256([]byte(user)))
+}
+
+// NameTakenMs returns the time at which a user took the name of a deleted one, or 0 if it has not.
+func (v *View) NameTakenMs(user string) int64 {
+	text, _ := v.Setting(nameTakenSetting(user))
+	takenMs, _ := strconv.ParseInt(text, 10, 64)
+	return takenMs
 }
 
 // UserDeletedSince reports whether a user that existed at a metadata index was deleted after it,

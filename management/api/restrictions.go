@@ -7,6 +7,8 @@ type Restrictions struct {
 	// MetricsLogin restricts the metrics on every port to users with the monitoring or administrator tag.
 	// ManagementMetricsLogin does the same for the management port only.
 	MetricsLogin, ManagementMetricsLogin bool
+	// MetricNamesLogin makes the management port serve only totals without such a login.
+	MetricNamesLogin bool
 	// PerObjectMetrics serves the content of /metrics/per-object at /metrics, instead of the sums.
 	PerObjectMetrics bool
 	// NoPasswords disables password authentication, except for the metrics.

@@ -41,6 +41,14 @@ func (s Trash) newRights(ctx context.Context, caller api.Caller) (*trashRights, 
 
 func (r *trashRights) isAdministrator() bool { return r.caller.User.Has("administrator") }
 
+// ownSinceMs returns the time before which the caller's permissions were those of a deleted user with its name, or 0.
+func (r *trashRights) ownSinceMs() int64 {
+	if r.isAdministrator() || r.caller.User.Rights != nil {
+		return 0
+	}
+	return r.visibility.View.NameTakenMs(r.caller.User.Name)
+}
+
 // grant returns the caller's permissions in a vhost.
 func (r *trashRights) grant(ctx context.Context, vhost string) (*permit.Grant, error) {
 	g, isKnown := r.grants[vhost]
@@ -71,6 +79,9 @@ func (r *trashRights) visibleParts(ctx context.Context, e *trash.Entry) ([]trash
 	}
 	if needsAdministrator(e) {
 		return nil, mq.Errorf(mq.AccessRefused, "only administrators have access to what a deleted vhost has left in the trash")
+	}
+	if e.AtMs <= r.ownSinceMs() {
+		return nil, mq.Errorf(mq.AccessRefused, "the entry is older than user '%s', whose name another user had before", r.caller.User.Name)
 	}
 
 	g, err := r.grant(ctx, e.VHost)

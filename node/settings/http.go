@@ -35,7 +35,7 @@ func restrictionRows(restrictions *api.Restrictions) []Row {
 		{Key: "prometheus.return_per_object_metrics", Value: boolean(&restrictions.PerObjectMetrics).printIfSet(), Effect: OnReload, Default: "false", Example: "true",
 			Text: "Makes `/metrics` return the content of `/metrics/per-object`: a series for each queue, connection and channel."},
 		{Key: "management.metrics.authentication.enabled", Value: boolean(&restrictions.ManagementMetricsLogin).printIfSet(), Effect: OnReload, Unset: "automatic", Example: "true",
-			Text: "Requires a login for metrics on the management port only. It is enabled automatically if the metrics port is harder to reach: by `prometheus.tcp.ip`, `prometheus.ssl.ip`, required client certificates or `prometheus.tcp.listener = none`."},
+			Text: "Requires a login for metrics on the management port only. By default, only the metrics that name vhosts or their objects need one there, and `false` opens those too. All need one if the metrics port is harder to reach: by `prometheus.tcp.ip`, `prometheus.ssl.ip`, required client certificates or `prometheus.tcp.listener = none`."},
 		{Key: "management.disable_basic_auth", Value: boolean(&restrictions.NoPasswords).printIfSet(), Effect: OnReload, Default: "false", Example: "true",
 			Text: "Refuses passwords in the HTTP API, the web UI and `warren ctl --user`. Tokens, certificates, `warren ctl` on the node's machine and passwords for metrics still work."},
 		{Key: "management.restrictions.operator_policy_changes.disabled", Value: boolean(&restrictions.NoOperatorPolicyChanges).printIfSet(), Effect: OnReload, Default: "false", Example: "true",

@@ -17,6 +17,12 @@ type Site struct {
 	Web *http.Client
 }
 
+// AsGuest returns a client that logs in.
+func (s Site) AsGuest() Site {
+	s.URL = strings.Replace(s.URL, "://", "://guest:guest@", 1)
+	return s
+}
+
 // Get sends a GET request and returns the status code and body.
 func (s Site) Get(path string) (code int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // must work after the test's context is canceled

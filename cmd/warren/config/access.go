@@ -61,6 +61,7 @@ func (r *configReader) applyLegacyListener() error {
 func (r *configReader) finalizeAccess() error {
 	if _, isSet := r.values[managementMetricsKey]; !isSet {
 		r.cfg.Restrictions.ManagementMetricsLogin = r.metricsPortsRestricted()
+		r.cfg.Restrictions.MetricNamesLogin = true
 	}
 	r.warnOverriddenLoopbackUsers()
 	return errors.Join(r.bindInterfaces(), r.table.Check())

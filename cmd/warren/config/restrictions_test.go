@@ -248,3 +248,11 @@ ssl_options.ciphers.2 = ECDHE-RSA-AES256-GCM-SHA384
 		t.Errorf("TLS versions = %x, err = %v; want only TLS 1.2", c.AMQPTLS.Versions, err)
 	}
 }
+
+func TestNamesInMetricsNeedALoginUnlessItIsTurnedOff(t *testing.T) {
+	for text, want := range map[string]bool{"": true, managementMetricsKey + "= false": false} {
+		if c, err := loadText(t, text, nil); err != nil || c.Restrictions.MetricNamesLogin != want {
+			t.Errorf("%q: MetricNamesLogin = %t, want %t (%v)", text, c.Restrictions.MetricNamesLogin, want, err)
+		}
+	}
+}

@@ -234,3 +234,27 @@ func TestChangesAndRefusalsAreAudited(t *testing.T) {
 		}
 	})
 }
+
+func TestNewUserWithADeletedUsersNameSeesOnlyItsOwnEntries(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.addUser("seat", "management", ".* .* .*")
+		s.fill("kept", 2, amqp091.Table{"x-keep-acknowledged": "1h"})
+		s.take("kept")
+		s.fill("payroll", 3, nil)
+		s.ctl("delete_user seat")
+		earlier := s.remove("delete_queue payroll")
+		nodetest.PassTime(t, time.Second)
+
+		s.addUser("seat", "management", ".* .* .*")
+		s.addUser("colleague", "management", ".* .* .*")
+		nodetest.PassTime(t, time.Second)
+		s.fill("own", 1, nil)
+		own := s.remove("purge_queue own")
+
+		s.wantEntries("seat", own)
+		s.wantEntries("colleague", earlier, own)
+		s.wantRefusal("seat", "undo "+earlier, earlier)
+		s.run(t.Context(), "seat", "replay kept --since=1h")
+		s.wantBodies("kept")
+	})
+}

@@ -33,6 +33,7 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 	if rabbitURL != "" {
 		cl = newClient(t, rabbitURL)
 	} else {
+		t.Setenv("WARREN_METRICS_LISTEN", "127.0.0.1:0")
 		cl = newClient(t, harness.Start(t, 3).Node(2).HTTP())
 	}
 	cl.deleteLeftovers()

@@ -165,7 +165,7 @@ type queueState struct {
 func (r *run) readQueueState() (queueState, error) {
 	state := queueState{removed: removalCounts{}}
 	for _, n := range r.nodes {
-		code, text, err := n.Site().Get("/metrics/detailed?family=queue_coarse_metrics&family=queue_removal_metrics")
+		code, text, err := n.Site().AsGuest().Get("/metrics/detailed?family=queue_coarse_metrics&family=queue_removal_metrics")
 		if err != nil || code != http.StatusOK {
 			return state, fmt.Errorf("%s serves no metrics: status %d, %v", n.Name(), code, err)
 		}
