@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/broker/admin/trash"
+	"warren/broker/browse"
 	"warren/mq"
 )
 
@@ -37,4 +38,15 @@ func (b *Broker) trashStreamGroups() (groups []trash.StreamGroup) {
 		}
 	}
 	return groups
+}
+
+// FindOverflow implements move.Queues.
+func (b *Broker) FindOverflow(ctx context.Context, vhost string, to browse.Destination, messages []*browse.Message) (problem string, _ error) {
+	v, arriving := b.View(), map[mq.QueueID]trash.Size{}
+	for _, m := range messages {
+		for _, id := range b.Router().DestinationsOfMove(v, vhost, &to, m.Content) {
+			arriving[id] = trash.Size{Messages: arriving[id].Messages + 1, BodyBytes: arriving[id].BodyBytes + int64(m.BodyBytes)}
+		}
+	}
+	return b.trash.FindOverflow(ctx, arriving)
 }

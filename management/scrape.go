@@ -87,7 +87,9 @@ func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 // registerMetrics adds RabbitMQ's four metrics endpoints. The registries of the last three are built on first
 // use, because most nodes never serve them.
 func registerMetrics(mux router, authorize metricsAuthorizer, source Source, version string) {
-	handle := func(path string, all http.HandlerFunc, totals http.Handler) { mux.Handle("GET "+path, authorize(all, totals)) }
+	handle := func(path string, all http.HandlerFunc, totals http.Handler) {
+		mux.Handle("GET "+path, authorize(all, totals))
+	}
 	aggregated, options := newRegistry(source, version, aggregatedEndpoint), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2}
 	aggregatedHandler := promhttp.HandlerFor(aggregated, options)
 	slots := make(chan struct{}, scrapesMax)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net"
 	"net/http"
 	"net/netip"
 	"strconv"

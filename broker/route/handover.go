@@ -101,14 +101,20 @@ func (x *Handover) identity() (k queue.Key) {
 // queues that still exist, regardless of current bindings. There are no targets if the exchange does not
 // exist, no binding matches, a dead letter would cycle forever, or the message's vhost was deleted and
 // recreated.
-func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
-	v := c.View()
-	if x.IsRecall() {
+func (r *Router) Pack(c meta.Current, x *Handover) (Parcel, error) {
+	switch v := c.View(); {
+	case x.Resumes != "":
+		return r.packResumed(v, x)
+	case x.IsRecall():
 		return r.packRecalled(v, x), nil
+	case v.VHostIsNewer(x.VHost, x.Source.Source()):
+		return Parcel{}, nil
+	default:
+		return r.packRouted(v, x)
 	}
-	if v.VHostIsNewer(x.VHost, x.Source.Source()) {
-		return p, nil
-	}
+}
+
+func (r *Router) packRouted(v *meta.View, x *Handover) (p Parcel, err error) {
 	var m rewrittenMessage
 	content := format.WithAnnotations(x.Content, x.Annotations)
 	switch {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"warren/broker/browse"
+	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"
@@ -53,4 +54,25 @@ func (x *Handover) copyKey() (k queue.Key) {
 	sum := sha256.Sum256(b)
 	copy(k[:], sum[:])
 	return k
+}
+
+// DestinationsOfMove returns the queues that a move would send a message to. A move to a queue needs no content.
+func (r *Router) DestinationsOfMove(v *meta.View, vhost string, to *browse.Destination, c mq.Content) []mq.QueueID {
+	if to.Queue != "" {
+		if q := v.Queue(vhost, to.Queue); q != nil {
+			return []mq.QueueID{q.ID}
+		}
+		return nil
+	}
+
+	x, key := v.Exchange(vhost, to.Exchange), []byte(to.Key)
+	if x == nil || c == nil {
+		return nil
+	}
+	if to.OwnKey {
+		key = c.RoutingKey()
+	}
+
+	result, _, _ := r.Route(v, x, c, [][]byte{key}) // the move itself reports a message that cannot be routed
+	return (&Parcel{Targets: result.Targets}).Queues()
 }

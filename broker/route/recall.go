@@ -1,6 +1,8 @@
 package route
 
 import (
+	"slices"
+
 	"warren/broker/route/address"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -45,4 +47,22 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 		}
 	}
 	return Parcel{Message: m, Targets: []Target{target}, Source: x.Source}
+}
+
+// packResumed packs a message that was given up, as if it left its queue now.
+func (r *Router) packResumed(v *meta.View, x *Handover) (Parcel, error) {
+	if v.VHostVersion(x.VHost) != x.VHostVersion {
+		return Parcel{}, nil
+	}
+
+	original := *x
+	original.Address = x.Resumed()
+	p, err := r.packRouted(v, &original)
+
+	for i := range p.Targets {
+		t := &p.Targets[i]
+		t.Queues = slices.DeleteFunc(t.Queues, func(id mq.QueueID) bool { return slices.Contains(x.Reached, id) })
+	}
+	p.Targets = slices.DeleteFunc(p.Targets, func(t Target) bool { return len(t.Queues) == 0 })
+	return p, err
 }

@@ -116,19 +116,22 @@ func addRemoval(all []removal, seq mq.Seq, why mq.Removal, trashing *queue.Trash
 	return append(all, removal{seq, seq, why, trashing})
 }
 
-// proposeRemovals is the only way in which a leader removes single messages. Applying a removal
+// proposeRemovals removes single messages by the leader's decision. Applying a removal
 // twice is harmless, so a failed proposal is repeated.
 func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	if len(all) == 0 {
 		return
 	}
-	var ops []byte
+	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
+	xs.l.proposer.Add(proposer.Part{Ops: xs.appendRemovals(nil, id, all), Own: true, Idle: !awaited})
+}
+
+func (xs *exits) appendRemovals(ops []byte, id mq.QueueID, all []removal) []byte {
 	for _, r := range all {
 		ops = xs.l.keeping.appendTrash(ops, id, r.trashing)
 		ops = queue.AppendRemove(ops, id, r.first, r.last, r.reason)
 	}
-	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
-	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: !awaited})
+	return ops
 }
 
 // decideBy drops or dead-letters the messages that were withdrawn before the given confirmation began,
@@ -156,7 +159,7 @@ func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) 
 			q.keeping.noteDrop(x.seq)
 		}
 		if !q.rules.DeadLetter {
-			q.removeToTrash(x.seq, removalReason(x.reason), q.keeping.trashingOf(x.seq, x.reason))
+			q.removeToTrash(x.seq, removalReason(x.reason), xs.l.keeping.trashingOfExit(q, x.seq, x.reason))
 			continue
 		}
 		if len(deadLetterSeqs) == 0 || to.Why != x.reason || x.seq < deadLetterSeqs[len(deadLetterSeqs)-1] {

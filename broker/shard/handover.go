@@ -79,9 +79,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		if outcome == handover.Refused {
 			why = mq.DestinationFull
 		}
-		if q := hs.l.queues[x.Source]; q != nil {
-			trashing = hs.l.keeping.trashingOfLetter(q, x.Seq, x.Why)
-		}
+		trashing = hs.l.keeping.trashingOfUndelivered(x, outcome)
 		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
 			subject := loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}
 			hs.losses.AddStored(subject.InCycle(x.Cycle), hs.bodies, x.Source, x.Seq, x.Seq)

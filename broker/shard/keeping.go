@@ -11,7 +11,10 @@ import (
 )
 
 // keeping decides which removals keep their messages. Replicas read no setting, so the log records each decision.
-type keeping struct{ featureBase }
+type keeping struct {
+	featureBase
+	lastGivenUp givenUp
+}
 
 type queueKeeping struct {
 	proposesAcks bool            // the operation that keeps acknowledged messages is not applied yet
@@ -20,6 +23,9 @@ type queueKeeping struct {
 
 	lastInheritedLetter mq.Seq // see noteInheritedLetter
 	ofInheritedLetters  *queue.Trashing
+
+	formerTTLUntilMs int64 // by the View with formerTTLIndex
+	formerTTLIndex   uint64
 }
 
 // exhaustedDrops keeps the messages that were over a delivery limit when it was lowered. One that a client holds leaves

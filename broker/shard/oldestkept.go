@@ -13,6 +13,8 @@ import (
 const (
 	// Messages that are being erased anyway count before all others. Those that a replay has yet to send go last.
 	ageOfErased, ageOfReplayed = 0, math.MaxInt64
+	// Recurring sets have ages below this, so they push out no other entry. The largest goes first.
+	recurringAgeMax = 1 << 30
 	// A queue has thousands of sets of acknowledged messages. They are joined into portions of this part of a request.
 	ackedPortionDivisor = 64
 )
@@ -41,7 +43,7 @@ func (s *Replica) OldestKept(v *meta.View, sinceMs, bytes int64) (portions []tra
 	for q := range s.state.KeepingQueues() {
 		oldest = s.appendKeptCursors(oldest, v, q)
 	}
-	oldest = slices.DeleteFunc(oldest, func(c *keptCursor) bool { return c.age < sinceMs || sinceMs > 0 && c.age == ageOfReplayed })
+	oldest = slices.DeleteFunc(oldest, func(c *keptCursor) bool { return c.removedMs() < sinceMs || sinceMs > 0 && c.age == ageOfReplayed })
 	heap.Init(&oldest)
 
 	for remaining := bytes; remaining > 0 && len(oldest) > 0; {
@@ -63,7 +65,14 @@ type keptCursor struct {
 	queue *queue.Queue
 	age   int64 // see trash.Portion
 	set   *queue.TrashedSet
-	acks  []queue.AckedSet
+	acks  []queue.TimedSet
+}
+
+func (c *keptCursor) removedMs() int64 {
+	if c.age != ageOfErased && c.set != nil && c.set.Cause.Recurs() {
+		return c.set.AtMs
+	}
+	return c.age
 }
 
 // appendKeptCursors appends all that a queue keeps, unless it is being undone, or the queue is changing its group.
@@ -79,6 +88,8 @@ func (c *core) appendKeptCursors(cursors keptCursors, v *meta.View, q *queue.Que
 		case isDeleted && deletion == nil, isOfDeletion && isDeleted && deletion.Ended:
 			cursors = append(cursors, &keptCursor{queue: q, age: ageOfErased, set: set})
 		case q.IsUndoing(set.Entry):
+		case set.Cause.Recurs():
+			cursors = append(cursors, &keptCursor{queue: q, age: max(1, recurringAgeMax-int64(set.Weight()>>10)), set: set})
 		case !isOfDeletion:
 			cursors = append(cursors, &keptCursor{queue: q, age: set.AtMs, set: set})
 		case isDeleted && !v.IsUndoing(deletion): // all its queues go together
@@ -92,7 +103,7 @@ func (c *core) appendKeptCursors(cursors keptCursors, v *meta.View, q *queue.Que
 	return cursors
 }
 
-func ageOfAcked(q *queue.Queue, set *queue.AckedSet) int64 {
+func ageOfAcked(q *queue.Queue, set *queue.TimedSet) int64 {
 	if r := q.LatestRecall(); q.IsRecalling() && r.IsReplay && set.ToMs >= r.Period.FromMs {
 		return ageOfReplayed
 	}

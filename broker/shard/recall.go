@@ -21,7 +21,7 @@ type recallProgress struct {
 	to          *address.Address
 	next        mq.Seq // the first message whose handover may not have begun
 	proposing   bool   // one proposal at a time keeps the handovers in the order of their messages
-	undelivered int    // the handovers that have ended because the destination is deleted
+	undelivered int    // the handovers that have ended without a destination
 }
 
 // appendRecall appends the start of a recall from a queue with a vhost and a name.
@@ -31,6 +31,18 @@ func appendRecall(ops []byte, id mq.QueueID, vhost, name string, r queue.Recall,
 		to.Why = address.Replayed
 	}
 
+	r.Address = to.Append(nil, nil)
+	return queue.AppendRecall(ops, id, &r)
+}
+
+// appendResumption appends the start of an undo that sends the messages of a set where they were going.
+func appendResumption(ops []byte, id mq.QueueID, r queue.Recall, set *queue.TrashedSet, vhostVersion uint64) []byte {
+	to, _, err := address.Parse([]byte(set.Address))
+	if err != nil { // only leaders write addresses
+		panic(fmt.Sprintf("the address of a set in the trash cannot be read: %v", err))
+	}
+
+	to.Recall, to.VHostVersion = r.ID, vhostVersion
 	r.Address = to.Append(nil, nil)
 	return queue.AppendRecall(ops, id, &r)
 }
@@ -52,9 +64,8 @@ func (rc *recalls) advance(id mq.QueueID) {
 	p := rc.ensureProgress(id)
 	switch {
 	case p.proposing:
-	case p.undelivered == 0:
-		rc.beginHandovers(id, hidden, p)
-	case p.undelivered >= hidden.HandoverCount(): // so no message that has arrived returns to the trash
+	case rc.beginHandovers(id, hidden, p):
+	case p.undelivered > 0 && p.undelivered >= hidden.HandoverCount(): // so no message that has arrived returns to the trash
 		rc.l.proposer.Propose(queue.AppendCancelRecall(nil, id, p.to.Recall))
 		rc.advanceAfterCommit(id, p)
 	}
@@ -74,12 +85,12 @@ func (rc *recalls) ensureProgress(id mq.QueueID) *recallProgress {
 	return rc.byQueue[id]
 }
 
-// beginHandovers refills the window once half of it is free.
-func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallProgress) {
+// beginHandovers refills the window once half of it is free, and reports whether it did.
+func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallProgress) bool {
 	window := rc.withdrawnMax()
 	room := window - hidden.HandoverCount()
 	if 2*room < window {
-		return
+		return false
 	}
 
 	var seqs []mq.Seq
@@ -94,6 +105,7 @@ func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallP
 		rc.l.sender.Send(hidden.ID(), p.to, seqs)
 		rc.advanceAfterCommit(id, p)
 	}
+	return len(seqs) > 0
 }
 
 func (rc *recalls) advanceAfterCommit(id mq.QueueID, p *recallProgress) {
@@ -104,7 +116,7 @@ func (rc *recalls) advanceAfterCommit(id mq.QueueID, p *recallProgress) {
 	})
 }
 
-// noteUndelivered handles a handover whose destination was deleted. Its message stays kept.
+// noteUndelivered handles a handover that has no destination. Its message stays kept.
 func (rc *recalls) noteUndelivered(x *handover.Transfer) {
 	if p := rc.byQueue[x.Source.Source()]; p != nil && p.to.Recall == x.Recall {
 		p.undelivered++

@@ -42,8 +42,11 @@ func (c *core) listExpired(v *meta.View) (ops []byte) {
 
 		for set := range q.TrashedSets() {
 			hasEnded := retentionMs == 0 || set.AtMs+retentionMs <= nowMs
-			if hasEnded && set.Entry != queue.DeletionEntry && !q.IsUndoing(set.Entry) {
+			switch {
+			case hasEnded && set.Entry != queue.DeletionEntry && !q.IsUndoing(set.Entry):
 				ops = queue.AppendErase(ops, q.ID(), set.Entry, false)
+			case set.HasRemovalsBefore(nowMs - retentionMs):
+				ops = queue.AppendEraseOldest(ops, q.ID(), set.Entry, nowMs-retentionMs)
 			}
 		}
 		if rec := v.QueueByID(q.ID()); rec != nil && q.KeepsAcks() {

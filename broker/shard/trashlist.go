@@ -73,6 +73,7 @@ func (c *core) describeSet(q *queue.Queue, set *queue.TrashedSet) trash.Set {
 		Group:     c.group,
 		Trashing:  set.Trashing,
 		AtMs:      set.AtMs,
+		SinceMs:   set.SinceMs,
 		Size:      c.measureKept(q.ID(), q.TrashedSeqs(set.Entry)),
 		IsUndoing: q.IsUndoing(set.Entry),
 	}

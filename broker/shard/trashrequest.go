@@ -42,6 +42,8 @@ func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) 
 		tr.serveInspect(a, id, &r)
 	case r.Action == trash.Recall:
 		tr.serveRecall(a, id, &r)
+	case r.Action == trash.Take:
+		tr.serveTake(a, id, &r)
 	case r.Action == trash.Erase:
 		tr.serveErase(a, id, &r)
 	default:
@@ -62,7 +64,43 @@ func (tr *trashRequests) holds(v *meta.View, id mq.QueueID) bool {
 
 func (tr *trashRequests) serveRecall(a peer.Request, id mq.QueueID, r *trash.Request) {
 	recall := queue.Recall{ID: r.Recall, IsReplay: r.Selection.IsAcked, Entry: r.Selection.Entry, Period: r.Selection.Period}
-	tr.commit(a, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into), func() {
+	if r.Into != 0 {
+		tr.commitAndReport(a, id, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into))
+		return
+	}
+
+	st := tr.state.Queue(id)
+	if st == nil || st.TrashedSet(recall.Entry) == nil || st.TrashedSet(recall.Entry).Address == "" {
+		a.Fail(meta.NoTrashEntry(recall.Entry))
+		return
+	}
+	tr.commitAndReport(a, id, appendResumption(nil, id, recall, st.TrashedSet(recall.Entry), tr.vhostVersionOf(id)))
+}
+
+// vhostVersionOf identifies the vhost that owns what a queue keeps, or returns 0.
+func (tr *trashRequests) vhostVersionOf(id mq.QueueID) uint64 {
+	v := tr.host.View()
+	if q := v.QueueByID(id); q != nil {
+		return v.VHostVersion(q.VHost)
+	}
+	if deletion := v.DeletionOf(id); deletion != nil {
+		return deletion.VHostVersion
+	}
+	return 0
+}
+
+// serveTake removes messages that an operator has fetched, and keeps them.
+func (tr *trashRequests) serveTake(a peer.Request, id mq.QueueID, r *trash.Request) {
+	trashing := queue.RecurringTrashing(id, queue.ByGet, r.Taking.Author, "")
+	var removals []removal
+	for _, seq := range r.Taking.Seqs {
+		removals = addRemoval(removals, seq, r.Taking.Reason, trashing)
+	}
+	tr.commitAndReport(a, id, tr.l.exits.appendRemovals(nil, id, removals))
+}
+
+func (tr *trashRequests) commitAndReport(a peer.Request, id mq.QueueID, ops []byte) {
+	tr.commit(a, ops, func() {
 		if st := tr.state.Queue(id); st != nil && st.IsFrozen() {
 			a.TryAgain()
 			return

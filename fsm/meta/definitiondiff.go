@@ -41,7 +41,7 @@ const LinkFilePrefix = "link_file:"
 const DefinitionsDigestSetting = "definitions_digest"
 
 func isCopiedSetting(name string) bool {
-	if isForkSetting(name) || strings.HasPrefix(name, userNamePrefix) || name == TrashRetentionSetting {
+	if isForkSetting(name) || strings.HasPrefix(name, userNamePrefix) || strings.HasPrefix(name, formerTTLPrefix) || name == TrashRetentionSetting {
 		return true
 	}
 	if parameter, ok := GlobalParameterName(name); ok {

@@ -19,7 +19,8 @@ const LevelNewest = 30
 // The levels from which a feature may be used.
 const (
 	levelOwnPolicyKeys = 30 // Warren's own policy keys neither displace others nor are displaced
-	levelUsedNames = 30 // the names of deleted users are recorded; an older standby could not copy that
+	levelGivenUp       = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
+	levelUsedNames     = 30 // the names of deleted users are recorded; an older standby could not copy that
 )
 
 // LevelOldest is the level of the last release, and the lowest at which this build serves.

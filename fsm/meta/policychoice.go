@@ -181,6 +181,7 @@ func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicie
 		next.setPolicies(a)
 		s.indexQueue(&next)
 		s.recorder.noteChangedQueue(q, &next)
+		s.noteFormerTTL(q, &next)
 		s.emit(QueueChanged{&next})
 	}
 	for _, x := range s.exchanges.list(vhostPrefix(vhost)) {

@@ -55,6 +55,7 @@ func (s *State) queueChange(op QueueChange) Result {
 
 	s.indexQueue(&next)
 	s.recorder.noteChangedQueue(q, &next)
+	s.noteFormerTTL(q, &next)
 	s.emit(QueueChanged{&next})
 	return Result{Value: true}
 }

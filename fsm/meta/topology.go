@@ -233,6 +233,7 @@ func (s *State) unindexQueue(q *Queue) {
 func (s *State) removeQueue(q *Queue) {
 	s.unindexQueue(q)
 	s.recorder.noteDeletedQueue(q)
+	s.forgetFormerTTL(q)
 	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
 		for _, b := range s.bindingsByDest.list(destinationPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)

@@ -18,10 +18,10 @@ import (
 // A policy or a QueueChange that tightens the limits of queues also leaves an entry, by which their leaders keep what they drop for it.
 // A purge leaves none: its messages describe themselves; see queue.TrashedSet.
 
-// DefaultTrashRetentionMs is how long a new cluster keeps what is removed: a day.
+// DefaultTrashRetentionMs is how long a cluster keeps what is removed, unless it has the setting: a day.
 const DefaultTrashRetentionMs = 24 * 60 * 60 * 1000
 
-// TrashRetentionSetting holds the retention in milliseconds. A cluster without it has no trash.
+// TrashRetentionSetting holds the retention in milliseconds.
 const TrashRetentionSetting = "trash_retention"
 
 // SetTrashRetention returns the operation that sets the retention. With 0, nothing is kept.
@@ -34,13 +34,20 @@ func (v *View) TrashRetentionMs() int64 { return trashRetentionMs(v.settings) }
 
 func trashRetentionMs(settings tree[*Setting]) int64 {
 	setting := findRecord(settings, []byte(TrashRetentionSetting))
-	if setting == nil {
-		return 0
+	if setting != nil {
+		ms, _ := strconv.ParseInt(setting.Value, 10, 64)
+		return max(0, ms)
 	}
 
-	ms, _ := strconv.ParseInt(setting.Value, 10, 64)
-	return max(0, ms)
+	level := findRecord(settings, []byte(LevelSetting))
+	if level == nil || parseLevel(level.Value) < levelGivenUp {
+		return 0
+	}
+	return DefaultTrashRetentionMs
 }
+
+// KeepsGivenUp reports whether the trash takes the messages that the broker gives up.
+func (v *View) KeepsGivenUp() bool { return v.Level() >= levelGivenUp && v.TrashRetentionMs() > 0 }
 
 // TrashKind says what an entry of the trash is about. The values are stored in snapshots.
 type TrashKind uint8

@@ -50,6 +50,7 @@ const (
 	partEraseAcks      = 0x5B // uvarint queue | uvarint time
 	partRecall         = 0x5C // uvarint queue | Recall
 	partCancelRecall   = 0x5D // uvarint queue | uvarint ID
+	partEraseOldest    = 0x5E // uvarint queue | uvarint entry | varint time
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -182,6 +183,9 @@ func checkPart(opcode byte, payload []byte) error {
 		return err
 	case partErase:
 		_, err := parseErase(payload)
+		return err
+	case partEraseOldest:
+		_, err := parseEraseOldest(payload)
 		return err
 	case partRecall:
 		_, _, err := parseRecall(payload)

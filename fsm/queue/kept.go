@@ -18,9 +18,7 @@ type kept struct {
 	trash []TrashedSet // oldest first
 
 	keepsAcks bool
-	acks      []AckedSet // oldest first
-	ackCount  uint64     // of the messages in acks
-	ackSum    uint64     // of the digests of acks
+	acks      timedSets
 
 	recall      *Recall // the latest, or nil
 	recallQueue *Queue  // nil unless the recall is in progress
@@ -49,7 +47,7 @@ func (s *State) ensureKept(q *Queue) *kept {
 // releaseKeptIfEmpty lets the queue return to the snapshot versions and the cost of one that keeps nothing.
 func (q *Queue) releaseKeptIfEmpty() {
 	k := q.keptState()
-	if k != nil && !k.keepsAcks && len(k.trash)+len(k.acks) == 0 && k.recallQueue == nil {
+	if k != nil && !k.keepsAcks && len(k.trash)+len(k.acks.sets) == 0 && k.recallQueue == nil {
 		q.extra.kept = nil
 	}
 }
@@ -80,11 +78,9 @@ func (q *Queue) KeptRuns() (runs []Range) {
 	}
 
 	for i := range k.trash {
-		runs = k.trash[i].seqs.appendRuns(runs, q.id)
+		runs = k.trash[i].appendRuns(runs, q.id)
 	}
-	for i := range k.acks {
-		runs = k.acks[i].Seqs.appendRuns(runs, q.id)
-	}
+	runs = k.acks.appendRuns(runs, q.id)
 	if q.isUndoing() {
 		runs = q.recalledSeqs().appendRuns(runs, q.id)
 	}
@@ -97,7 +93,7 @@ func (q *Queue) StoredRuns() []Range { return mergeRuns(append(q.liveRuns(), q.K
 // storesNothing reports whether the queue has neither live nor kept messages.
 func (q *Queue) storesNothing() bool {
 	k := q.keptState()
-	return q.count == 0 && (k == nil || len(k.trash)+len(k.acks) == 0)
+	return q.count == 0 && (k == nil || len(k.trash)+len(k.acks.sets) == 0)
 }
 
 // applyKeptPart applies a validated part that changes only what a queue keeps.
@@ -114,6 +110,9 @@ func (s *State) applyKeptPart(opcode byte, payload []byte, isOwnTerm bool, fx *E
 	case partErase:
 		op, _ := parseErase(payload)
 		s.erase(op, fx)
+	case partEraseOldest:
+		op, _ := parseEraseOldest(payload)
+		s.eraseOldest(op, fx)
 	case partRecall:
 		id, r, _ := parseRecall(payload)
 		s.beginRecall(id, r, fx)
@@ -169,7 +168,7 @@ func (s *State) listKeptChanges(q, final *Queue, fx *Effects) {
 }
 
 func (k *kept) digest(h uint64) uint64 {
-	h = mix(mix(h, k.ackSum), k.ackCount)
+	h = mix(mix(h, k.acks.sum), k.acks.count)
 	if k.keepsAcks {
 		h = mix(h, 1)
 	}
@@ -189,21 +188,16 @@ func (k *kept) digest(h uint64) uint64 {
 // isConsistent checks the incremental sums; see State.Audit.
 func (k *kept) isConsistent() bool {
 	for i := range k.trash {
-		if k.trash[i].sum != k.trash[i].digest() {
+		if k.trash[i].sum != k.trash[i].digest() || !k.trash[i].recurring.isConsistent() {
 			return false
 		}
 	}
-
-	sum := uint64(0)
-	for i := range k.acks {
-		sum += k.acks[i].digest()
-	}
-	return sum == k.ackSum
+	return k.acks.isConsistent()
 }
 
 // appendKept appends whether the queue keeps anything, and if so:
 //
-//	uvarint n | n x TrashedSet | bool keeps acknowledged | uvarint n | n x AckedSet | recall
+//	uvarint n | n x TrashedSet | bool keeps acknowledged | timedSets | recall
 func (q *Queue) appendKept(dst []byte) []byte {
 	k := q.keptState()
 	dst = fields.AppendBool(dst, k != nil)
@@ -216,10 +210,7 @@ func (q *Queue) appendKept(dst []byte) []byte {
 		dst = k.trash[i].appendTo(dst)
 	}
 
-	dst = fields.AppendUint(fields.AppendBool(dst, k.keepsAcks), uint64(len(k.acks)))
-	for i := range k.acks {
-		dst = k.acks[i].appendTo(dst)
-	}
+	dst = k.acks.appendTo(fields.AppendBool(dst, k.keepsAcks))
 	return k.appendRecall(dst)
 }
 
@@ -237,9 +228,7 @@ func (q *Queue) restoreKept(b []byte) []byte {
 	}
 
 	k.keepsAcks = p.Bool()
-	for range p.Count() {
-		k.addAcks(readAckedSet(&p, q.lastSeq))
-	}
+	k.acks = readTimedSets(&p, q.lastSeq)
 
 	q.restoreRecall(&p)
 	return p.Rest()

@@ -90,6 +90,12 @@ func trashedPurge(id mq.QueueID, entry mq.TrashID, upTo mq.Seq) []byte {
 	return AppendPurgeReady(AppendTrash(nil, id, &Trashing{Entry: entry, Cause: ByPurge}), id, upTo, nil, 1)
 }
 
+const recurringEntry = 5
+
+func giveUp(id mq.QueueID, entry mq.TrashID, first, last mq.Seq) []byte {
+	return AppendRemove(AppendTrash(nil, id, &Trashing{Entry: entry, Cause: ByNoRoom, Address: "to"}), id, first, last, mq.DestinationFull)
+}
+
 // sendRecalled takes one message of a recall through its handover.
 func sendRecalled(id mq.QueueID, seq mq.Seq, address []byte) []byte {
 	op := HandoverOp{Stage: Begin, Queue: id.RecallQueue(), Seqs: []mq.Seq{seq}, Address: address, Source: 7}
@@ -100,15 +106,19 @@ func sendRecalled(id mq.QueueID, seq mq.Seq, address []byte) []byte {
 
 // applyRandomKept applies one random operation to a queue of the primary.
 func (p *mirrorPair) applyRandomKept(random *rand.Rand, id mq.QueueID) {
-	seq, entry := mq.Seq(1+random.IntN(40)), mq.TrashID(random.IntN(4))
+	seq, entry := mq.Seq(1+random.IntN(40)), mq.TrashID(random.IntN(recurringEntry+1))
 	if q := p.primary.Queue(id.RecallQueue()); q != nil {
 		seq, _ = q.Next(1)
 	}
 
 	var parts []byte
-	switch random.IntN(20) {
+	switch random.IntN(23) {
+	case 20, 21:
+		parts = giveUp(id, recurringEntry, seq, seq+1)
+	case 22:
+		parts = AppendEraseOldest(nil, id, recurringEntry, p.nowMs-20)
 	case 0, 1:
-		parts = trashedPurge(id, 1+entry, seq)
+		parts = trashedPurge(id, 1+entry%(recurringEntry-1), seq)
 	case 2:
 		parts = AppendErase(nil, id, entry, random.IntN(2) == 0)
 	case 3:
@@ -274,7 +284,7 @@ func TestTimesOfAcknowledgementsTakeBoundedSpaceAndKeepTheirPauses(t *testing.T)
 	}
 
 	q := p.primary.Queue(10)
-	if n := len(q.AckedSets(Since(0))); n > ackedSetsMax {
+	if n := len(q.AckedSets(Since(0))); n > timedSetsMax {
 		t.Errorf("the queue has %d sets", n)
 	}
 	if got := q.AckedSeqs(Period{pausesMs[0], pausesMs[1]}).appendRuns(nil, 10); !slices.Equal(got, []Range{{10, burst + 1, 2 * burst}}) {
@@ -282,5 +292,21 @@ func TestTimesOfAcknowledgementsTakeBoundedSpaceAndKeepTheirPauses(t *testing.T)
 	}
 	if n := q.AckedSeqs(Period{1000, 1000}).Count(); n > 200 {
 		t.Errorf("one millisecond has %d messages", n)
+	}
+}
+
+func TestRecurringSetsPushOutNoOthers(t *testing.T) {
+	const sets = trashedSetsMax + 10
+	p := newMirrorPair(t)
+	p.enqueue(10, 1+2*sets)
+	p.apply(p.primary, trashedPurge(10, 1, 1))
+
+	for i := range mq.Seq(sets) {
+		p.apply(p.primary, giveUp(10, mq.TrashID(100+i), 2+2*i, 3+2*i))
+	}
+
+	q := p.primary.Queue(10)
+	if n := len(slices.Collect(q.TrashedSets())); q.TrashedSet(1) == nil || n != 1+trashedSetsMax {
+		t.Errorf("the queue has %d sets, and that of the purge is %v", n, q.TrashedSet(1))
 	}
 }

@@ -126,8 +126,7 @@ func (s *State) beginRecall(id mq.QueueID, r *Recall, fx *Effects) {
 	if r.IsReplay {
 		seqs = q.AckedSeqs(r.Period)
 	} else if set := k.findSet(r.Entry); set != nil {
-		seqs, hidden.highWater = set.seqs, set.Delivered
-		set.setSeqs(SeqSet{})
+		seqs, hidden.highWater = set.takeAll(), set.Delivered
 	}
 
 	for first, last := range seqs.Runs() {
@@ -182,7 +181,7 @@ func (s *State) cancelRecall(q *Queue, fx *Effects) {
 
 	k := q.extra.kept
 	if !k.recall.IsReplay {
-		k.findSet(k.recall.Entry).setSeqs(q.TrashedSeqs(k.recall.Entry))
+		k.findSet(k.recall.Entry).add(q.recalledSeqs(), s.entryMs)
 	}
 	k.recallQueue.settle(1, k.recallQueue.lastSeq, &s.bitmaps, fx)
 	s.endRecallIfDone(q, fx)
@@ -196,7 +195,7 @@ func (s *State) endRecallIfDone(q *Queue, fx *Effects) {
 	}
 
 	k.recallQueue = nil
-	if !k.recall.IsReplay && q.TrashedSeqs(k.recall.Entry).Count() == 0 {
+	if set := k.findSet(k.recall.Entry); !k.recall.IsReplay && set != nil && set.count() == 0 {
 		k.removeSet(k.recall.Entry)
 	}
 	q.releaseKeptIfEmpty()

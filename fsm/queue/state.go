@@ -152,7 +152,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			op, _ := parseTrash(payload)
 			s.beginTrashing(op, decidedTerm == term)
 			continue // it applies to the next part
-		case partTrashQueue, partErase, partKeepAcks, partEraseAcks, partRecall, partCancelRecall:
+		case partTrashQueue, partErase, partEraseOldest, partKeepAcks, partEraseAcks, partRecall, partCancelRecall:
 			s.applyKeptPart(opcode, payload, decidedTerm == term, fx)
 		default:
 			s.applyOlderPart(opcode, payload, decidedTerm == term, fx)

@@ -13,7 +13,8 @@ import (
 )
 
 // trashedSetsMax is how many sets a queue has in the trash. Beyond it the smallest is erased, so that frequent purges
-// of a few messages cannot push out a large one. The limit decides the state, so it must not change.
+// of a few messages cannot push out a large one. Recurring sets have a limit of their own, so they push out no others.
+// The limit decides the state, so it must not change.
 const trashedSetsMax = 64
 
 // DeletionEntry is the Entry of the set with the messages of a deleted queue. The metadata have its real ID.
@@ -29,6 +30,13 @@ const (
 	BySelection // an operator has deleted these messages
 	ByPolicy
 	ByChange // of the queue's arguments
+
+	// The remaining causes recur; see recurring.go.
+	ByDeliveryLimit
+	ByFormerTTL     // the queue's TTL was removed or raised after they had arrived
+	ByGet           // over HTTP
+	ByNoDestination // of dead letters or delayed messages
+	ByNoRoom        // at the destination of dead letters
 )
 
 // Trashing describes a removal whose messages go to the trash.
@@ -37,6 +45,8 @@ type Trashing struct {
 	Cause  Cause
 	Author string
 	Policy string // the policy whose limit has dropped the messages, if any
+	// Address is where the messages were going, if anywhere. It is opaque, and only a cause that recurs has one.
+	Address string
 	// Delivered is the highest seq that a consumer may have received.
 	Delivered mq.Seq
 	// MeanBytes estimates the size of each message. It decides only which set is the smallest.
@@ -47,9 +57,14 @@ type Trashing struct {
 type TrashedSet struct {
 	Trashing
 	AtMs int64 // of the latest removal
+	// SinceMs is no later than the removal of any of the messages. Only a recurring set has it.
+	SinceMs int64
 
-	seqs SeqSet // without those that an undo has taken over; see Queue.TrashedSeqs
-	sum  uint64
+	// The cause selects one of these. They lack the messages that an undo has taken over; see Queue.TrashedSeqs.
+	seqs      SeqSet
+	recurring timedSets
+
+	sum uint64
 }
 
 // trashOp is the payload of a partTrash.
@@ -80,19 +95,27 @@ func AppendErase(dst []byte, q mq.QueueID, entry mq.TrashID, stopsUndo bool) []b
 // AppendTo appends the input of ReadTrashing.
 func (t *Trashing) AppendTo(dst []byte) []byte {
 	dst = append(fields.AppendUint(fields.AppendUint(dst, uint64(t.Entry)), uint64(t.Delivered)), byte(t.Cause))
-	return fields.AppendUint(fields.AppendString(fields.AppendString(dst, t.Author), t.Policy), uint64(t.MeanBytes))
+	dst = fields.AppendUint(fields.AppendString(fields.AppendString(dst, t.Author), t.Policy), uint64(t.MeanBytes))
+	if t.Cause.Recurs() {
+		dst = fields.AppendString(dst, t.Address)
+	}
+	return dst
 }
 
 // ReadTrashing decodes a Trashing that does not alias p.
 func ReadTrashing(p *fields.Reader) Trashing {
-	return Trashing{
+	t := Trashing{
 		Entry:     mq.TrashID(p.Uint()),
 		Delivered: mq.Seq(p.Uint()),
-		Cause:     Cause(p.UpTo(uint64(ByChange))),
+		Cause:     Cause(p.UpTo(uint64(ByNoRoom))),
 		Author:    p.Text(),
 		Policy:    p.Text(),
 		MeanBytes: uint32(p.UpTo(math.MaxUint32)),
 	}
+	if t.Cause.Recurs() {
+		t.Address = p.Text()
+	}
+	return t
 }
 
 var errTrash = errors.New("operation on kept messages is malformed")
@@ -144,28 +167,36 @@ func (s *State) finishTrashing(fx *Effects) {
 	if set == nil {
 		k.trash = append(k.trash, TrashedSet{Trashing: op.Trashing})
 		set = &k.trash[len(k.trash)-1]
+		if op.Cause.Recurs() {
+			set.SinceMs = s.entryMs
+		}
 	}
 	set.AtMs, set.Delivered = s.entryMs, max(set.Delivered, op.Delivered)
 	set.MeanBytes = max(set.MeanBytes, op.MeanBytes)
-	set.setSeqs(set.seqs.union(seqs))
+	set.add(seqs, s.entryMs)
 
 	if len(k.trash) > trashedSetsMax {
-		s.erase(eraseOp{queue: q.id, entry: q.smallestSet()}, fx)
+		s.limitSets(q, op.Cause.Recurs(), fx)
 	}
 }
 
-// smallestSet returns the oldest of the sets with the least weight, apart from the newest set and one that is being
-// undone. The latest mistake is the one that is most likely to be undone.
-func (q *Queue) smallestSet() mq.TrashID {
-	trash := q.extra.kept.trash
-	candidates := slices.DeleteFunc(slices.Clone(trash[:len(trash)-1]), func(set TrashedSet) bool { return q.IsUndoing(set.Entry) })
-	return slices.MinFunc(candidates, func(a, b TrashedSet) int { return cmp.Compare(a.weight(), b.weight()) }).Entry
+// limitSets enforces trashedSetsMax on the recurring sets, or on the others. It erases the oldest of those with the least
+// weight, apart from the newest set and one that is being undone. The latest mistake is the most likely to be undone.
+func (s *State) limitSets(q *Queue, recurs bool, fx *Effects) {
+	sets := slices.DeleteFunc(slices.Clone(q.extra.kept.trash), func(set TrashedSet) bool { return set.Cause.Recurs() != recurs })
+	if len(sets) <= trashedSetsMax {
+		return
+	}
+
+	candidates := slices.DeleteFunc(sets[:len(sets)-1], func(set TrashedSet) bool { return q.IsUndoing(set.Entry) })
+	smallest := slices.MinFunc(candidates, func(a, b TrashedSet) int { return cmp.Compare(a.Weight(), b.Weight()) })
+	s.erase(eraseOp{queue: q.id, entry: smallest.Entry}, fx)
 }
 
-// weight estimates the bytes of a set. An empty message has a value too.
-func (set *TrashedSet) weight() uint64 {
+// Weight estimates the bytes of a set, equally on all replicas. An empty message has a value too.
+func (set *TrashedSet) Weight() uint64 {
 	const overheadBytes = 100
-	return set.seqs.count * (uint64(set.MeanBytes) + overheadBytes)
+	return set.count() * (uint64(set.MeanBytes) + overheadBytes)
 }
 
 // trashQueue applies a partTrashQueue.
@@ -257,9 +288,9 @@ func (q *Queue) TrashedSeqs(entry mq.TrashID) SeqSet {
 	case set == nil:
 		return SeqSet{}
 	case q.IsUndoing(entry):
-		return set.seqs.union(q.recalledSeqs())
+		return set.messages().union(q.recalledSeqs())
 	}
-	return set.seqs
+	return set.messages()
 }
 
 func (k *kept) findSet(entry mq.TrashID) *TrashedSet {
@@ -275,22 +306,64 @@ func (k *kept) removeSet(entry mq.TrashID) {
 	k.trash = slices.DeleteFunc(k.trash, func(set TrashedSet) bool { return set.Entry == entry })
 }
 
-func (set *TrashedSet) setSeqs(seqs SeqSet) {
-	set.seqs = seqs
+func (set *TrashedSet) count() uint64 { return set.seqs.count + set.recurring.count }
+
+func (set *TrashedSet) appendRuns(dst []Range, id mq.QueueID) []Range {
+	return set.recurring.appendRuns(set.seqs.appendRuns(dst, id), id)
+}
+
+func (set *TrashedSet) messages() SeqSet {
+	if set.Cause.Recurs() {
+		return newSeqSet(set.appendRuns(nil, 0))
+	}
+	return set.seqs
+}
+
+func (set *TrashedSet) add(seqs SeqSet, nowMs int64) {
+	if set.Cause.Recurs() {
+		set.recurring.record(seqs, nowMs, recurringJoinedBytesMax)
+	} else {
+		set.seqs = set.seqs.union(seqs)
+	}
 	set.sum = set.digest()
 }
 
-func (set *TrashedSet) digest() uint64 {
-	return mix(seedNote, uint64(crc32.Checksum(set.appendTo(nil), castagnoli)))
+// takeAll leaves the set empty.
+func (set *TrashedSet) takeAll() SeqSet {
+	all := set.messages()
+	set.seqs, set.recurring = SeqSet{}, timedSets{}
+	set.sum = set.digest()
+	return all
 }
 
-// appendTo appends: Trashing | varint time | seqs
+func (set *TrashedSet) digest() uint64 {
+	return mix(seedNote, uint64(crc32.Checksum(set.appendHead(nil), castagnoli))) + set.recurring.sum
+}
+
+// appendTo appends: Trashing | varint time | seqs, or if the cause recurs: varint since | timedSets
 func (set *TrashedSet) appendTo(dst []byte) []byte {
-	return set.seqs.appendTo(fields.AppendInt(set.Trashing.AppendTo(dst), set.AtMs))
+	if set.Cause.Recurs() {
+		return set.recurring.appendTo(set.appendHead(dst))
+	}
+	return set.appendHead(dst)
+}
+
+// appendHead appends all but the timedSets, which have an incremental digest.
+func (set *TrashedSet) appendHead(dst []byte) []byte {
+	dst = fields.AppendInt(set.Trashing.AppendTo(dst), set.AtMs)
+	if set.Cause.Recurs() {
+		return fields.AppendInt(dst, set.SinceMs)
+	}
+	return set.seqs.appendTo(dst)
 }
 
 func readTrashedSet(p *fields.Reader, lastSeq mq.Seq) TrashedSet {
 	set := TrashedSet{Trashing: ReadTrashing(p), AtMs: p.Int()}
-	set.setSeqs(readSeqSet(p, lastSeq))
+	if set.Cause.Recurs() {
+		set.SinceMs, set.recurring = p.Int(), readTimedSets(p, lastSeq)
+	} else {
+		set.seqs = readSeqSet(p, lastSeq)
+	}
+	set.sum = set.digest()
 	return set
 }

@@ -35,7 +35,8 @@ type MoveOrder struct {
 	RoutingKey *string // nil keeps each message's routing key
 	Copy       bool    // leave the messages in the source queue
 	Delete     bool
-	Rate       int // messages per second; 0 for no limit
+	Force      bool // move although a length limit of the destination then drops messages
+	Rate       int  // messages per second; 0 for no limit
 }
 
 // DeadLetterSelection selects the messages that a DeadLetterGroup had when its queue was scanned.

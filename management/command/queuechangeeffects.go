@@ -176,7 +176,8 @@ func (e *changeEffects) noteOnTTL() string {
 	if arguments.MessageTTL(e.before) == arguments.MessageTTL(e.after) {
 		return ""
 	}
-	return "The messages in the queue keep the TTL with which they arrived. The change applies to later ones."
+	return "The messages in the queue keep the TTL with which they arrived. The change applies to later ones. " +
+		"If the TTL is removed or raised, a durable queue puts those that expire into the trash, unless they become dead letters."
 }
 
 func (e *changeEffects) noteOnSingleActive() string {

@@ -27,6 +27,9 @@ type Trash interface {
 	Replay(ctx context.Context, caller api.Caller, q *meta.Queue, o api.ReplayOptions) (api.Replay, error)
 	AwaitReplay(ctx context.Context, caller api.Caller, q *meta.Queue, id string, lastRemaining uint64) (remaining uint64, err error)
 
+	// KeepFetched precedes the settlement of messages that an operator has fetched, and checks no permission.
+	KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) error
+
 	Erase(ctx context.Context, caller api.Caller, id mq.TrashID) (api.Erased, error)
 	// Empty erases the entries that the caller may erase.
 	Empty(ctx context.Context, caller api.Caller, vhost string) (api.Erased, error)
@@ -53,7 +56,7 @@ func trashCommands() []Command {
 	return []Command{
 		{
 			Name: "list_trash", Group: GroupTrash,
-			Help: "List what was purged, deleted, or dropped by a policy or a change, and can be brought back",
+			Help: "List what was purged, deleted or given up, and can be brought back",
 			Details: "The newest entry comes first, and the banner shows the retention. Without --vhost, the list covers all vhosts. " +
 				"A user who is not an administrator sees only the queues and exchanges that the user may read.",
 			Examples:  []string{"list_trash", "list_trash --vhost shop --formatter json"},
@@ -61,10 +64,11 @@ func trashCommands() []Command {
 			Do: newAction(trashTask.listTrash),
 			Columns: []Term{
 				{"id", "ID of the entry, for undo and empty_trash"},
-				{"what", "purge, deleted_messages, policy, queue_change, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange or deleted_vhost"},
+				{"what", "purge, deleted_messages, policy, queue_change, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange, deleted_vhost, " +
+					"delivery_limit, former_ttl, get, no_destination or no_room"},
 				{"vhost", "Vhost name"},
 				{"name", "Name of the queue, exchange, vhost or policy"},
-				{"when", "Time of the removal, in UTC"},
+				{"when", "Time of the latest removal, in UTC"},
 				{"who", "User who removed it; empty if the broker did"},
 				{"messages", "Number of messages"},
 				{"bytes", "Size of their bodies"},
@@ -89,7 +93,7 @@ func trashCommands() []Command {
 			Name: "set_trash_retention", Group: GroupTrash, Args: "<duration>",
 			Help: "Set how long the trash keeps its entries, or turn it off",
 			Details: "<duration> is from a second to ten years, such as 90m, 24h or 7D, and also applies to the present entries. 0 erases all " +
-				"entries and turns the trash off. A new cluster has 24h, and an upgraded one has 0. list_trash shows the present value.",
+				"entries and turns the trash off. The default is 24h. list_trash shows the present value.",
 			Examples:  []string{"set_trash_retention 24h", "set_trash_retention 0"},
 			NumArgs:   Count{1, 1},
 			AuditArgs: true, LongRunning: true,

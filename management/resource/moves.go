@@ -42,6 +42,7 @@ type moveBody struct {
 	} `json:"to"`
 	Copy   bool           `json:"copy"`
 	Delete bool           `json:"delete"`
+	Force  bool           `json:"force"`
 	Rate   jsonnumber.Int `json:"rate"`
 }
 
@@ -98,7 +99,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 
 // toMoveOrder validates the request, and converts it to a MoveOrder.
 func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
-	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Rate: int(b.Rate)}
+	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Force: b.Force, Rate: int(b.Rate)}
 	if b.Messages != nil {
 		o.Positions = *b.Messages
 	}

@@ -58,7 +58,9 @@ var templates = map[string]string{
 
 	"change trash.undo":      "{user} undid the entry of {name} in the trash.",
 	"change trash.erase":     "{user} erased what the trash kept of {name}.",
+	"change trash.stop_undo": "{user} stopped the undo of {name} by erasing its entry.",
 	"change trash.retention": "{user} set the retention of the trash.",
+	"change queue.get":       "{user} removed messages from queue {name} by getting them over HTTP.",
 	"change queue.replay":    "{user} replayed acknowledged messages of queue {name}.",
 
 	"change queue.change":        "{user} changed queue {name}.",

@@ -30,6 +30,11 @@ var reasonsOfEntry = map[string][]string{
 	"auto_deleted_queue": {"queue_deleted"},
 	"deleted_exchange":   {"queue_deleted"},
 	"deleted_vhost":      {"queue_deleted"},
+	"delivery_limit":     {"delivery_limit"},
+	"former_ttl":         {"expired"},
+	"get":                {"rejected"},
+	"no_destination":     {"dead_letter_unroutable", "unroutable"},
+	"no_room":            {"dead_letter_destination_full"},
 }
 
 // loss is a way in which messages have left a queue.

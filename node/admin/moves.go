@@ -44,7 +44,7 @@ func (mv *Mover) HandlePeers() {
 // keeps the required permissions.
 func (mv *Mover) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
-		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Rate: req.Rate,
+		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Force: req.Force, Rate: req.Rate,
 		Permit: newPermit(mv.Broker, caller, q.VHost), By: caller.User.Name, Disposal: mq.DisposalOf(ctx),
 	}
 	for _, position := range req.Positions {

@@ -230,3 +230,8 @@ func (s Trash) Empty(ctx context.Context, caller api.Caller, vhost string) (eras
 func (s Trash) SetRetention(ctx context.Context, d time.Duration) error {
 	return s.Broker.Trash().SetRetention(ctx, d)
 }
+
+// KeepFetched implements command.Trash.
+func (s Trash) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) error {
+	return s.Broker.Trash().KeepFetched(ctx, q, held, verdict)
+}

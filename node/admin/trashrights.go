@@ -80,7 +80,7 @@ func (r *trashRights) visibleParts(ctx context.Context, e *trash.Entry) ([]trash
 	if needsAdministrator(e) {
 		return nil, mq.Errorf(mq.AccessRefused, "only administrators have access to what a deleted vhost has left in the trash")
 	}
-	if e.AtMs <= r.ownSinceMs() {
+	if e.SinceMs <= r.ownSinceMs() {
 		return nil, mq.Errorf(mq.AccessRefused, "the entry is older than user '%s', whose name another user had before", r.caller.User.Name)
 	}
 
@@ -181,8 +181,10 @@ func (r *trashRights) checkTransfers(ctx context.Context, e *trash.Entry, to str
 		err = checkReadPart(g, &p)
 		switch {
 		case err != nil, p.Messages == 0 && to == "":
-		case p.Role == meta.RoleDelayed:
+		case p.Role == meta.RoleDelayed && to == "":
 			err = g.Write(p.Name)
+		case p.Role == meta.RoleDelayed:
+			err = cmp.Or(g.Write(p.Name), r.checkSend(g, e.VHost, "", to))
 		default:
 			err = r.checkSend(g, e.VHost, p.Name, cmp.Or(to, p.Name))
 		}

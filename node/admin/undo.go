@@ -62,7 +62,7 @@ func (s Trash) startUndo(ctx context.Context, rights *trashRights, e *trash.Entr
 func (s Trash) AwaitUndo(ctx context.Context, caller api.Caller, id mq.TrashID) (remaining uint64, _ error) {
 	rights, e, err := s.find(ctx, caller, id)
 	if hasCode(err, mq.NotFound) {
-		return 0, nil // an entry leaves the trash with its last message
+		return 0, s.Broker.Trash().CheckNotStopped(id) // an entry leaves the trash with its last message
 	}
 	if err != nil {
 		return 0, err

@@ -235,6 +235,10 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return err
 	}
 
+	if err := m.checkRoom(ctx, x, &b); err != nil {
+		return err
+	}
+
 	ctx = mq.WithDisposal(mq.By(ctx, mq.Author{User: o.By}), o.Disposal)
 	outcome, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
 	if err != nil {
@@ -257,6 +261,24 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return errNoProgress // later messages would fail too
 	}
 	return nil
+}
+
+// checkRoom ends an order before a step that would make a length limit drop messages.
+func (m *Mover) checkRoom(ctx context.Context, x *job, b *batch) error {
+	o := x.Order
+	if o.Delete || o.Force {
+		return nil
+	}
+
+	problem, err := m.queues.FindOverflow(ctx, o.Queue.VHost, b.to, b.messages)
+	if err != nil || problem == "" {
+		return err
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	x.Reason = problem + ". Raise the limit, give the queue's consumers time with a lower rate, or force the move"
+	return errNoProgress
 }
 
 func (m *Mover) recordOutcome(x *job, outcome Outcome, stayed uint64, reason string) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/sortby"
@@ -25,6 +26,13 @@ const (
 	AutoDeletedQueue Kind = "auto_deleted_queue"
 	DeletedExchange  Kind = "deleted_exchange"
 	DeletedVHost     Kind = "deleted_vhost"
+
+	// The entries of the remaining kinds grow for as long as their cause recurs.
+	DeliveryLimit Kind = "delivery_limit"
+	FormerTTL     Kind = "former_ttl"
+	Get           Kind = "get"
+	NoDestination Kind = "no_destination"
+	NoRoom        Kind = "no_room"
 )
 
 var (
@@ -33,6 +41,12 @@ var (
 		queue.BySelection: DeletedMessages,
 		queue.ByPolicy:    PolicyDrop,
 		queue.ByChange:    ChangeDrop,
+
+		queue.ByDeliveryLimit: DeliveryLimit,
+		queue.ByFormerTTL:     FormerTTL,
+		queue.ByGet:           Get,
+		queue.ByNoDestination: NoDestination,
+		queue.ByNoRoom:        NoRoom,
 	}
 
 	kindOfDeletion = map[meta.TrashKind]Kind{
@@ -52,7 +66,8 @@ type Entry struct {
 	Name   string // of the queue, exchange, vhost or policy
 	Author string // empty if the broker has removed it
 
-	AtMs, UntilMs int64
+	// AtMs is the time of the latest removal, and UntilMs the end of its retention. SinceMs is that of the first.
+	SinceMs, AtMs, UntilMs int64
 	Size
 	IsUndoing bool
 
@@ -63,6 +78,8 @@ type Entry struct {
 
 	deletion     *meta.TrashEntry // nil unless the entry is that of a deletion
 	hasOlderSets bool             // a deleted queue also has messages in other entries
+	recurs       bool
+	resumption   *address.Address // nil unless an undo sends the messages on, instead of back
 }
 
 // Part holds the messages that one queue has in an entry.
@@ -73,6 +90,8 @@ type Part struct {
 	Role  meta.Role // RoleDelayed if Name is that of a delayed exchange
 	Size
 	IsUndoing bool
+
+	wasDeleted bool // the queue was deleted when the entry was listed
 }
 
 // IsDeletion reports whether an undo of the entry recreates objects.
@@ -127,13 +146,16 @@ func (c *catalog) addSet(set *Set) {
 	}
 
 	part := Part{Queue: set.Queue, Group: set.Group, Size: set.Size, IsUndoing: set.IsUndoing}
-	e := &Entry{ID: set.Entry, Kind: kindOfCause[set.Cause], Author: set.Author}
+	e := &Entry{ID: set.Entry, Kind: kindOfCause[set.Cause], Author: set.Author, SinceMs: set.SinceMs, recurs: set.Cause.Recurs()}
+	if set.Address != "" {
+		e.resumption, _, _ = address.Parse([]byte(set.Address)) // a leader has encoded it
+	}
 	switch q := c.view.QueueByID(set.Queue); {
 	case q != nil:
 		e.VHost, part.Name, part.Role = q.VHost, q.Name, q.Role
 	case deletion != nil:
 		e.VHost, part.Name, part.Role = deletion.VHost, deletion.Queue(set.Queue).Name, deletion.Queue(set.Queue).Role
-		e.OfEarlierVHost = deletion.VHostVersion != c.view.VHostVersion(e.VHost)
+		e.OfEarlierVHost, part.wasDeleted = deletion.VHostVersion != c.view.VHostVersion(e.VHost), true
 	default:
 		return // its queue was deleted permanently
 	}
@@ -154,7 +176,7 @@ func (e *Entry) part(id mq.QueueID) *Part { return &e.Parts[e.deletion.QueueInde
 // sorted returns all entries, newest first. It includes those that have ended.
 func (c *catalog) sorted() []*Entry {
 	for _, e := range c.entries {
-		e.UntilMs = e.AtMs + c.view.TrashRetentionMs()
+		e.SinceMs, e.UntilMs = cmp.Or(e.SinceMs, e.AtMs), e.AtMs+c.view.TrashRetentionMs()
 		sortby.Func(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
 	}
 	return sortby.Collect(maps.Values(c.entries), func(a, b *Entry) int {

@@ -123,6 +123,10 @@ const (
 )
 
 func (s *Service) erase(ctx context.Context, entries []*Entry, rule undoRule) error {
+	if rule == stopUndos {
+		s.auditStoppedUndos(ctx, entries)
+	}
+
 	type set struct {
 		entry mq.TrashID
 		*Part

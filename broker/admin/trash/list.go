@@ -65,9 +65,9 @@ func (s *Service) find(ctx context.Context, id mq.TrashID) (*Entry, error) {
 		return nil, listing.Err()
 	}
 
-	// A purge has only one queue, so no other group can add to it.
+	// These have only one queue, so no other group can add to them.
 	e := listing.Entries[i]
-	if e.Kind == Purge {
+	if e.Kind == Purge || e.recurs {
 		return e, nil
 	}
 	return e, listing.Err()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -38,9 +39,9 @@ type Plan struct {
 // Transfer is the return of one queue's messages.
 type Transfer struct {
 	Part
-	To string // the name of the destination, in the entry's vhost
+	To string // the name of the destination, in the entry's vhost; empty if the messages go where they were going
 
-	into *meta.Queue // has the effective arguments; its ID is 0 if the undo creates it
+	into *meta.Queue // has the effective arguments; its ID is 0 if the undo creates it, or To is empty
 }
 
 // PlanUndo checks that an entry can be undone, and changes nothing.
@@ -51,6 +52,10 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 	}
 	if err := checkVHost(v, e, options); err != nil {
 		return nil, err
+	}
+
+	if e.resumption != nil && options.To == "" {
+		return s.planResumption(ctx, v, e, options)
 	}
 
 	recreation := newRecreation(v, s.o.Operator, e)
@@ -86,6 +91,27 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 		return plan, mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Delete the new one first, or undo with --force", recreation.conflict)
 	}
 	return plan, s.checkTransfers(ctx, plan)
+}
+
+// planResumption plans to send dead letters or delayed messages on. They wait for a queue that refuses them, as they did before.
+func (s *Service) planResumption(ctx context.Context, v *meta.View, e *Entry, options UndoOptions) (*Plan, error) {
+	plan := &Plan{Entry: e, options: options, Transfers: []Transfer{{Part: e.Parts[0], into: &meta.Queue{}}}}
+	if options.Force {
+		return plan, nil
+	}
+
+	arriving := map[mq.QueueID]Size{}
+	for id := range e.resumption.Resumed().Targets(v) {
+		if !slices.Contains(e.resumption.Reached, id) {
+			arriving[id] = e.Size
+		}
+	}
+
+	problem, err := s.FindOverflow(ctx, arriving)
+	if err != nil || problem == "" {
+		return plan, err
+	}
+	return plan, mq.Errorf(mq.PreconditionFailed, "nothing was changed, because the messages may be routed to a queue that is too short: %s. Change that first, or undo with --to QUEUE or --force", problem)
 }
 
 func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
@@ -160,40 +186,15 @@ func (plan *Plan) sumByDestination() map[string]*Size {
 	return arriving
 }
 
-// findLengthProblem says which length limit of a queue the arriving messages would exceed, or returns "".
-func (s *Service) findLengthProblem(ctx context.Context, into *meta.Queue, arriving Size) (string, error) {
-	rules := arguments.RulesOf(into)
-	if !rules.Limited() {
-		return "", nil
-	}
-
-	var present Report
-	if into.ID != 0 {
-		var err error
-		if present, err = s.ask(ctx, into.ID, into.Group, Request{Action: Observe}); err != nil {
-			return "", err
-		}
-	}
-
-	outcome := "drop"
-	if rules.Refuse {
-		outcome = "refuse"
-	}
-	messages, bytes := int64(present.Ready+arriving.Messages), int64(present.ReadyBytes)+arriving.BodyBytes
-	switch {
-	case rules.MaxLength >= 0 && messages > rules.MaxLength:
-		return fmt.Sprintf("the limit max-length %d of queue '%s' would %s %d of %d messages", rules.MaxLength, into.Name, outcome, messages-rules.MaxLength, messages), nil
-	case rules.MaxBytes >= 0 && bytes > rules.MaxBytes:
-		return fmt.Sprintf("the limit max-length-bytes %d of queue '%s' would %s messages, which have %d bytes", rules.MaxBytes, into.Name, outcome, bytes), nil
-	}
-	return "", nil
-}
-
 // findTTLProblem says how a TTL would drop the messages of a transfer, or returns "".
 func (s *Service) findTTLProblem(ctx context.Context, e *Entry, t *Transfer) (string, error) {
 	_, declaresExpiry := t.into.Args.Get("x-expires")
 	if ms := arguments.Expires(t.into); e.Kind == ExpiredQueue && t.into.ID == 0 && ms >= 0 && !declaresExpiry {
 		return fmt.Sprintf("a policy would let queue '%s' expire again after %v without use", t.To, mq.Duration(ms)), nil
+	}
+
+	if e.Kind == FormerTTL { // they have all outlived a TTL, and start again with the present one
+		return "", nil
 	}
 
 	ttlMs := arguments.MessageTTL(t.into)

@@ -18,6 +18,7 @@ const (
 	Inspect               // measures the Selection
 	Recall                // starts an undo or a replay of the Selection, unless the queue has one in progress
 	Erase                 // erases a set, or the acknowledged messages up to the end of the period
+	Take                  // removes fetched messages to the trash; only if meta.View.KeepsGivenUp
 )
 
 // Selection names kept messages of a queue: a set in the trash, or those that were acknowledged in a period.
@@ -40,12 +41,42 @@ type Request struct {
 	StreamMaxBytes, StreamMaxAgeMs int64
 
 	// For Recall.
-	Recall      uint64 // its ID
-	VHost, Name string // of the source
-	Into        mq.QueueID
+	Recall      uint64     // its ID
+	VHost, Name string     // of the source
+	Into        mq.QueueID // 0 sends the messages of a set where they were going
 
 	// For Erase.
 	SparesUndo bool
+
+	// For Take.
+	Taking Taking
+}
+
+// Taking names messages that an operator has fetched in order to remove them.
+type Taking struct {
+	Author string
+	Reason mq.Removal // mq.Acknowledged or mq.Discarded
+	Seqs   []mq.Seq
+}
+
+func (t *Taking) appendTo(b []byte) []byte {
+	b = fields.AppendBool(fields.AppendString(b, t.Author), t.Reason == mq.Discarded)
+	b = fields.AppendUint(b, uint64(len(t.Seqs)))
+	for _, seq := range t.Seqs {
+		b = fields.AppendUint(b, uint64(seq))
+	}
+	return b
+}
+
+func readTaking(p *fields.Reader) Taking {
+	t := Taking{Author: p.Text(), Reason: mq.Acknowledged}
+	if p.Bool() {
+		t.Reason = mq.Discarded
+	}
+	for range p.Count() {
+		t.Seqs = append(t.Seqs, mq.Seq(p.Uint()))
+	}
+	return t
 }
 
 func (r *Request) appendTo(b []byte) []byte {
@@ -55,13 +86,17 @@ func (r *Request) appendTo(b []byte) []byte {
 	b = fields.AppendInt(fields.AppendBool(b, r.ChecksTTL), r.QueueTTLMs)
 	b = fields.AppendInt(fields.AppendInt(b, r.StreamMaxBytes), r.StreamMaxAgeMs)
 	b = fields.AppendString(fields.AppendString(fields.AppendUint(b, r.Recall), r.VHost), r.Name)
-	return fields.AppendBool(fields.AppendUint(b, uint64(r.Into)), r.SparesUndo)
+	b = fields.AppendBool(fields.AppendUint(b, uint64(r.Into)), r.SparesUndo)
+	if r.Action == Take {
+		b = r.Taking.appendTo(b)
+	}
+	return b
 }
 
 // ReadRequest decodes a Request.
 func ReadRequest(p *fields.Reader) Request {
-	return Request{
-		Action:     Action(p.UpTo(uint64(Erase))),
+	r := Request{
+		Action:     Action(p.UpTo(uint64(Take))),
 		Index:      p.Uint(),
 		Selection:  Selection{Entry: mq.TrashID(p.Uint()), IsAcked: p.Bool(), Period: readPeriod(p)},
 		ChecksTTL:  p.Bool(),
@@ -76,6 +111,10 @@ func ReadRequest(p *fields.Reader) Request {
 		Into:       mq.QueueID(p.Uint()),
 		SparesUndo: p.Bool(),
 	}
+	if r.Action == Take {
+		r.Taking = readTaking(p)
+	}
+	return r
 }
 
 // Size is the amount of some messages. The bytes are estimates if they are on disk.
@@ -96,7 +135,7 @@ type Set struct {
 	Queue mq.QueueID
 	Group mq.GroupID
 	queue.Trashing
-	AtMs int64
+	AtMs, SinceMs int64 // see queue.TrashedSet
 	Size
 	IsUndoing bool
 	// JoinedInto is the stream to which an undo has begun to append the messages, or 0. The undo may have stopped.
@@ -117,6 +156,9 @@ func (page *Page) AppendTo(b []byte) []byte {
 		b = s.Trashing.AppendTo(fields.AppendUint(fields.AppendUint(b, uint64(s.Queue)), uint64(s.Group)))
 		b = fields.AppendBool(appendSize(fields.AppendInt(b, s.AtMs), s.Size), s.IsUndoing)
 		b = fields.AppendUint(b, uint64(s.JoinedInto))
+		if s.Cause.Recurs() {
+			b = fields.AppendInt(b, s.SinceMs)
+		}
 	}
 	return b
 }
@@ -124,7 +166,7 @@ func (page *Page) AppendTo(b []byte) []byte {
 func readPage(p *fields.Reader) Page {
 	page := Page{Next: mq.QueueID(p.Uint())}
 	for p.More() {
-		page.Sets = append(page.Sets, Set{
+		set := Set{
 			Queue:     mq.QueueID(p.Uint()),
 			Group:     mq.GroupID(p.Uint()),
 			Trashing:  queue.ReadTrashing(p),
@@ -133,7 +175,11 @@ func readPage(p *fields.Reader) Page {
 			IsUndoing: p.Bool(),
 
 			JoinedInto: mq.QueueID(p.Uint()),
-		})
+		}
+		if set.Cause.Recurs() {
+			set.SinceMs = p.Int()
+		}
+		page.Sets = append(page.Sets, set)
 	}
 	return page
 }

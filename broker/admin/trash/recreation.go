@@ -208,7 +208,7 @@ func (r *recreation) findQueue(name string) *meta.Queue {
 // findDestination returns the queue that takes the messages of a part: the one named to, or else the one with its name.
 func (r *recreation) findDestination(part *Part, to string) (*meta.Queue, error) {
 	vhost := r.entry.VHost
-	if part.Role == meta.RoleDelayed {
+	if part.Role == meta.RoleDelayed && r.entry.resumption == nil {
 		q := r.view.InternalQueueOf(vhost, part.Name)
 		if r.exchanges[part.Name] == nil && (q == nil || q.Role != part.Role) {
 			return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' is deleted, or has another type now: the delayed messages need it as it was", part.Name, vhost)

@@ -22,7 +22,7 @@ func (s *Service) Undo(ctx context.Context, plan *Plan) error {
 		return err
 	}
 
-	s.audit(ctx, "trash.undo", plan.Entry, plan.options.To)
+	s.audit(ctx, undoAction, plan.Entry, plan.options.To)
 	return nil
 }
 
@@ -67,33 +67,6 @@ func busyError(vhost, name string) error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' has another undo or replay in progress: try again when that has ended", name, vhost)
 }
 
-// AwaitUndo waits until the messages of an entry have returned, and returns how many have not. If ctx ends first, the
-// error is ErrStillRunning.
-func (s *Service) AwaitUndo(ctx context.Context, e *Entry) (remaining uint64, err error) {
-	remaining = e.Messages
-	err = poll(ctx, func() (bool, error) {
-		latest, err := s.find(ctx, e.ID)
-		switch {
-		case err != nil:
-			return false, nil // an election does not stop the undo
-		case latest == nil:
-			remaining = 0
-			return true, nil
-		case latest.isFinished():
-			remaining = 0
-			_ = s.removeFinished(ctx, []*Entry{latest}) // otherwise the metadata leader does it
-			return true, nil
-		}
-
-		remaining = latest.Messages
-		if !latest.isSending() {
-			return false, mq.Errorf(mq.PreconditionFailed, "the undo has stopped, probably because a destination was deleted: %d messages are still in entry %s", remaining, e.ID)
-		}
-		return false, nil
-	})
-	return remaining, err
-}
-
 // audit records a command about an entry. to is the destination that the command has named, if any.
 func (s *Service) audit(ctx context.Context, action string, e *Entry, to string) {
 	detail := describeEntry(e)
@@ -104,5 +77,7 @@ func (s *Service) audit(ctx context.Context, action string, e *Entry, to string)
 }
 
 func describeEntry(e *Entry) string {
-	return fmt.Sprintf("entry %s, %s, %d messages", e.ID, e.Kind, e.Messages)
+	return fmt.Sprintf("%s, %s, %d messages", nameEntry(e.ID), e.Kind, e.Messages)
 }
+
+func nameEntry(id mq.TrashID) string { return "entry " + id.String() }

@@ -5,8 +5,6 @@
 package address
 
 import (
-	"slices"
-
 	"warren/broker/browse"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -52,6 +50,12 @@ type Address struct {
 	// Into is the destination of an undo or a replay, and Recall its queue.Recall.ID.
 	Into   mq.QueueID
 	Recall uint64
+	// Resumes is set instead of Into if an undo sends messages where they were going. It is why they first left their queue.
+	Resumes Reason
+	// Reached lists the queues that such messages had reached before they were given up.
+	Reached []mq.QueueID
+	// VHostVersion identifies the vhost in which they are routed. An undo of its deletion may have recreated it.
+	VHostVersion uint64
 }
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.
@@ -90,13 +94,36 @@ func Move(q *meta.Queue, to browse.Destination) *Address {
 	return a
 }
 
+// Resume returns the address with which an undo sends the messages on that were given up on their way to a.
+func (a *Address) Resume(reached []mq.QueueID) *Address {
+	return &Address{Why: Undone, VHost: a.VHost, Queue: a.Queue, Exchange: a.Exchange, Key: a.Key, Rekey: a.Rekey, Resumes: a.Why, Reached: reached}
+}
+
+// Corrected returns the address that a dead letter without a destination tries next, or nil. The operator may have
+// corrected the policy of its source q. In no other case does a policy change an address.
+func (a *Address) Corrected(q *meta.Queue) *Address {
+	isResumedLetter := a.Resumes != "" && a.Resumed().IsDeadLetter()
+	if q == nil || !a.AtLeastOnce && !isResumedLetter {
+		return nil
+	}
+
+	to := DeadLetter(q, a.Why)
+	if to == nil || to.Exchange == a.Exchange && to.Key == a.Key && to.Rekey == a.Rekey {
+		return nil
+	}
+
+	corrected := *a
+	corrected.Exchange, corrected.Key, corrected.Rekey = to.Exchange, to.Key, to.Rekey
+	return &corrected
+}
+
+// Resumed is the inverse of Resume.
+func (a *Address) Resumed() *Address {
+	return &Address{Why: a.Resumes, VHost: a.VHost, Queue: a.Queue, Exchange: a.Exchange, Key: a.Key, Rekey: a.Rekey}
+}
+
 // IsRecall reports whether the message is a kept one that an undo or a replay sends.
 func (a *Address) IsRecall() bool { return a.Why == Undone || a.Why == Replayed }
-
-// IsDeadLetterOrDelay reports whether the message leaves by a rule of its queue, and not by a request.
-func (a *Address) IsDeadLetterOrDelay() bool {
-	return slices.Contains([]Reason{Rejected, TimedOut, MaxLength, DeliveryLimit, DelayOver}, a.Why)
-}
 
 // OutlivesDestinations reports whether a message is routed again if all its destinations are deleted before one has it.
 func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != nil }
@@ -104,7 +131,7 @@ func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != 
 // Append encodes the address for a group's log, with the queues that it was routed to, if any:
 //
 //	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue
-//	| into and recall, if it is a recall | 1, if narrowed
+//	| into and recall, if it is a recall | resumes, reached and vhost version, if into is 0 | 1, if narrowed
 func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	for _, s := range [...]string{string(a.Why), a.VHost, a.Queue, a.Exchange, a.Key} {
 		b = fields.AppendString(b, s)
@@ -113,12 +140,12 @@ func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	if a.To != nil {
 		b = a.To.Append(b)
 	}
-	b = fields.AppendUint(b, uint64(len(queues)))
-	for _, id := range queues {
-		b = fields.AppendUint(b, uint64(id))
-	}
+	b = appendQueues(b, queues)
 	if a.IsRecall() {
 		b = fields.AppendUint(fields.AppendUint(b, uint64(a.Into)), a.Recall)
+	}
+	if a.IsRecall() && a.Into == 0 {
+		b = fields.AppendUint(appendQueues(fields.AppendString(b, string(a.Resumes)), a.Reached), a.VHostVersion)
 	}
 	if a.Narrowed {
 		b = fields.AppendBool(b, true)
@@ -133,12 +160,28 @@ func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
 	if p.Bool() {
 		a.To = new(browse.ReadDestination(&p))
 	}
-	for range p.Count() {
-		queues = append(queues, mq.QueueID(p.Uint()))
-	}
+	queues = readQueues(&p)
 	if a.IsRecall() {
 		a.Into, a.Recall = mq.QueueID(p.Uint()), p.Uint()
 	}
+	if a.IsRecall() && a.Into == 0 {
+		a.Resumes, a.Reached, a.VHostVersion = Reason(p.Text()), readQueues(&p), p.Uint()
+	}
 	a.Narrowed = p.More() && p.Bool()
 	return a, queues, p.Err()
+}
+
+func appendQueues(b []byte, queues []mq.QueueID) []byte {
+	b = fields.AppendUint(b, uint64(len(queues)))
+	for _, id := range queues {
+		b = fields.AppendUint(b, uint64(id))
+	}
+	return b
+}
+
+func readQueues(p *fields.Reader) (queues []mq.QueueID) {
+	for range p.Count() {
+		queues = append(queues, mq.QueueID(p.Uint()))
+	}
+	return queues
 }

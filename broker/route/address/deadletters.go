@@ -22,34 +22,68 @@ func DeadLetterTargets(v *meta.View, queues iter.Seq[*meta.Queue]) map[mq.QueueI
 }
 
 func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost string) {
-	var exchanges []string
-	seen := map[string]bool{"": true}
-	addDestination := func(name string, isExchange bool) {
-		if !isExchange {
-			if q := v.Queue(vhost, name); q != nil {
-				targets[q.ID] = true
-			}
-		} else if !seen[name] {
-			seen[name], exchanges = true, append(exchanges, name)
-		}
-	}
+	r := newReach(v, vhost, targets)
 	for q := range v.EachQueue(vhost) {
-		switch name, ok := q.EffectiveArgs().String(arguments.DeadLetterExchange); {
-		case !ok:
-		case name != "":
-			addDestination(name, true)
-		default:
+		if exchange, ok := q.EffectiveArgs().String(arguments.DeadLetterExchange); ok {
 			key, _ := q.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
-			addDestination(key, false)
+			r.addRoute(exchange, key)
 		}
 	}
-	for i := 0; i < len(exchanges); i++ {
-		for b := range v.BindingsFrom(vhost, exchanges[i]) {
-			addDestination(b.Destination, b.ToExchange)
+	r.followBindings()
+}
+
+// Targets is like DeadLetterTargets, for the dead letters or delayed messages with one address.
+func (a *Address) Targets(v *meta.View) map[mq.QueueID]bool {
+	r := newReach(v, a.VHost, map[mq.QueueID]bool{})
+	if a.Why == DelayOver {
+		r.add(a.Queue, true)
+	} else {
+		r.addRoute(a.Exchange, a.Key)
+	}
+	r.followBindings()
+	return r.targets
+}
+
+// reach collects the queues behind some exchanges of a vhost.
+type reach struct {
+	view      *meta.View
+	vhost     string
+	targets   map[mq.QueueID]bool
+	exchanges []string
+	seen      map[string]bool
+}
+
+func newReach(v *meta.View, vhost string, targets map[mq.QueueID]bool) *reach {
+	return &reach{view: v, vhost: vhost, targets: targets, seen: map[string]bool{"": true}}
+}
+
+// addRoute uses the key only for the default exchange.
+func (r *reach) addRoute(exchange, key string) {
+	if exchange == "" {
+		r.add(key, false)
+	} else {
+		r.add(exchange, true)
+	}
+}
+
+func (r *reach) add(name string, isExchange bool) {
+	if !isExchange {
+		if q := r.view.Queue(r.vhost, name); q != nil {
+			r.targets[q.ID] = true
 		}
-		if x := v.Exchange(vhost, exchanges[i]); x != nil {
+	} else if !r.seen[name] {
+		r.seen[name], r.exchanges = true, append(r.exchanges, name)
+	}
+}
+
+func (r *reach) followBindings() {
+	for i := 0; i < len(r.exchanges); i++ {
+		for b := range r.view.BindingsFrom(r.vhost, r.exchanges[i]) {
+			r.add(b.Destination, b.ToExchange)
+		}
+		if x := r.view.Exchange(r.vhost, r.exchanges[i]); x != nil {
 			alternate, _ := x.EffectiveArgs().String("alternate-exchange")
-			addDestination(alternate, true)
+			r.add(alternate, true)
 		}
 	}
 }

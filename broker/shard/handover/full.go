@@ -2,12 +2,14 @@ package handover
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/broker/route/address"
 	"warren/fsm/queue"
+	"warren/mq"
 )
 
 // A list that polled a full queue would lose each free place to faster publishers. It waits in the queue's line
@@ -237,8 +239,10 @@ func (c *Sender) giveUp(entries []entry, outcome Outcome) {
 	}
 	orders := map[*list][]uint64{}
 	for _, e := range entries {
+		reached := slices.Clone(e.path.queues)
 		for l := range e.path.lists {
 			if l.holds(e) {
+				reached = slices.DeleteFunc(reached, func(id mq.QueueID) bool { return id == l.queue })
 				orders[l] = append(orders[l], e.order)
 				l.uncount(e.path, 1)
 			}
@@ -246,7 +250,7 @@ func (c *Sender) giveUp(entries []entry, outcome Outcome) {
 		if e.path.Why == address.Copied && e.order <= e.path.lastStored {
 			c.end(e, Arrived) // it was copied to the queues that had room
 		} else {
-			c.end(e, outcome)
+			c.endWith(e, outcome, "", reached)
 		}
 	}
 	for l := range orders {

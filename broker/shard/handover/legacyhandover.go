@@ -15,7 +15,7 @@ import (
 // stamp can be that old. The key is safe to record, because a message leaves its queue for these reasons only once.
 // The window has no term, because the ticket already stops the parcel of a deposed leader.
 func (c *Sender) olderWindow(m *message) []queue.Window {
-	if !m.path.IsDeadLetterOrDelay() {
+	if !m.path.IsDeadLetter() && m.path.Why != address.DelayOver {
 		return nil
 	}
 	q := c.state.Queue(m.path.source.id)

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -55,11 +54,9 @@ func (c *Sender) packMessage(current meta.Current, m *message) {
 	}
 	var err error
 	m.parcel, err = c.node.Pack(current, x)
-	if len(m.parcel.Targets) == 0 && x.Owed == nil && x.AtLeastOnce && v.QueueByID(x.Source) != nil {
-		// The operator may have corrected the policy. In no other case does a policy change an address.
-		to := address.DeadLetter(v.QueueByID(x.Source), x.Why)
-		if to != nil && (to.Exchange != x.Exchange || to.Key != x.Key || to.Rekey != x.Rekey) {
-			to.AtLeastOnce, x.Address = true, to
+	if len(m.parcel.Targets) == 0 && x.Owed == nil {
+		if to := x.Corrected(v.QueueByID(x.Source.Source())); to != nil {
+			x.Address = to
 			m.parcel, err = c.node.Pack(current, x)
 		}
 	}
@@ -136,7 +133,7 @@ func (c *Sender) handleUnroutable(m *message) {
 	case m.path.Narrowed:
 		c.end(m.entry, Arrived)
 	case !m.path.AtLeastOnce || !c.isLive(m.entry) || c.node.View().IsDeleted(s.id):
-		c.endWithCycle(m.entry, Unroutable, m.parcel.Cycle)
+		c.endWith(m.entry, Unroutable, m.parcel.Cycle, nil)
 	default:
 		m.sinceMs = cmp.Or(m.sinceMs, c.nowMs())
 		s.unroutable.entries.push(m.entry)

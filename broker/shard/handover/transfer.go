@@ -16,6 +16,7 @@ type Transfer struct {
 	Recorded bool
 	Ticket   queue.Ticket // set when it ends, if it was routed
 	Cycle    string       // set when it ends; see route.Parcel
+	Reached  []mq.QueueID // set when it ends as Refused: the destinations that have it
 
 	mayBeStored bool // a destination has the message, or may get it without this leader knowing
 	waits       bool
@@ -83,9 +84,9 @@ func (c *Sender) finish(e entry) {
 }
 
 // end reports the outcome of a message that is in no list.
-func (c *Sender) end(e entry, outcome Outcome) { c.endWithCycle(e, outcome, "") }
+func (c *Sender) end(e entry, outcome Outcome) { c.endWith(e, outcome, "", nil) }
 
-func (c *Sender) endWithCycle(e entry, outcome Outcome, cycle string) {
+func (c *Sender) endWith(e entry, outcome Outcome, cycle string, reached []mq.QueueID) {
 	s, isLive := e.path.source, c.isLive(e)
 	x := s.tracked[e.seq]
 	switch {
@@ -100,7 +101,7 @@ func (c *Sender) endWithCycle(e entry, outcome Outcome, cycle string) {
 	case !x.Recorded:
 		c.olderMoves.ended++
 	}
-	x.Ticket, x.Cycle, x.ended = e.ticket, cycle, true
+	x.Ticket, x.Cycle, x.Reached, x.ended = e.ticket, cycle, reached, true
 	s.progressMs = c.nowMs()
 	c.shard.Ended(x, outcome)
 }

@@ -216,12 +216,18 @@ function subject(entries) {
 	if (entries.length > 1) return t('The trash has {entries} new entries with {n} {n|message|messages}.', v);
 
 	const queue = t('Queue {name} was deleted with {n} {n|message|messages}.', v);
+	const givenUp = t('The trash keeps {n} {n|message|messages} that {name} has given up.', v);
 	/** @type {Record<string, string>} */
 	const texts = {
 		purge: t('{n} {n|message was|messages were} purged from {name}.', v),
 		deleted_messages: t('{n} {n|message was|messages were} deleted from {name}.', v),
 		policy: t('The change of policy {name} dropped {n} {n|message|messages}.', v),
 		queue_change: t('The change of queue {name} dropped {n} {n|message|messages}.', v),
+		delivery_limit: givenUp,
+		former_ttl: givenUp,
+		get: t('{n} {n|message was|messages were} deleted from {name}.', v),
+		no_destination: givenUp,
+		no_room: givenUp,
 		deleted_queue: queue,
 		expired_queue: queue,
 		auto_deleted_queue: queue,

@@ -153,7 +153,7 @@ func TestPermanentRemovalsLeaveNothing(t *testing.T) {
 		t.Run(strings.Fields(line)[0], func(t *testing.T) {
 			withSite(t, func(t *testing.T, s *site) {
 				s.fill("q", 5, nil)
-				if o := s.ctl(line + " --permanent"); o.notices != "" {
+				if o := s.ctl(line + " --permanent"); strings.Contains(o.notices, "undo") {
 					t.Errorf("the command printed %q", o.notices)
 				}
 

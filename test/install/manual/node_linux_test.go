@@ -80,8 +80,6 @@ func undoMistakes(l *lab) {
 
 	l.section(page + "erase-for-good").run("node1").wantOutput("Erased 0 entries")
 	l.sh("node1", "warren ctl list_trash | grep 'is off'; ! warren ctl replay orders --since 1h")
-	l.section(page + "turn-the-trash-on-after-an-upgrade").run("node1")
-	l.sh("node1", "warren ctl list_trash | grep 'for 24h'")
 }
 
 // changeQueue checks after each step which versions of a program can declare its queue.

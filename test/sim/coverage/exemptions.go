@@ -21,6 +21,7 @@ func exemptions() map[string][]string {
 		},
 		"it needs the undo of a binding whose other end is in the trash, which is too rare for these seeds": {"meta.opTrashBindings"},
 		"it needs a promotion during the first copy, which is too rare for these seeds":                     {"queue.MirrorSalvage"},
+		"it needs a recurring entry that outlives its retention; the tests of the trash have one":           {"queue.partEraseOldest"},
 		"it takes a million keys of links in one queue":                                                     {"queue.claimsWeightMax"},
 		"it takes over a thousand deleted queues in one group":                                              {"queue.deletionsKept", "queue.tombstonesMax"},
 		"it takes 65 sources of deduplicated messages for one queue":                                        {"queue.windowsMax"},

@@ -22,7 +22,7 @@ func evictions() []string {
 		"queue.RefusalsKept",
 		"queue.claimsWeightMax",
 		"queue.deletionsKept",
-		"queue.kept.mergeAcks",
+		"queue.timedSets.merge",
 		"queue.tombstonesMax",
 		"queue.trashedSetsMax",
 		"queue.windowsMax",

@@ -54,6 +54,8 @@ export default {
 	'{n} acknowledged {n|message|messages} of queue {name} gave way: {n|it was|they were} erased early, because a disk was getting short of space.': '由于磁盘空间即将不足，队列 {name} 保留的 {n} 条已确认消息被提前清除。',
 	'The trash had too many deletions, so {n} of the smallest in vhost {name} {n|was|were} erased.': '回收站中的删除记录过多，虚拟主机 {name} 中最小的 {n} 条已被清除。',
 	'{user} undid the entry of {name} in the trash.': '{user} 撤销了回收站中 {name} 的条目。',
+	'{user} removed messages from queue {name} by getting them over HTTP.': '{user} 通过 HTTP 获取消息，将其从队列 {name} 中移除。',
+	'{user} stopped the undo of {name} by erasing its entry.': '{user} 清除了 {name} 的条目，撤销因此停止。',
 	'{user} erased what the trash kept of {name}.': '{user} 清除了回收站中 {name} 的内容。',
 	'{user} set the retention of the trash.': '{user} 设置了回收站的保留时间。',
 	'{user} replayed acknowledged messages of queue {name}.': '{user} 重放了队列 {name} 的已确认消息。',

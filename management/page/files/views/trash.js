@@ -125,6 +125,11 @@ const kindNames = () => ({
 	auto_deleted_queue: t('Queue auto-deleted'),
 	deleted_exchange: t('Exchange deleted'),
 	deleted_vhost: t('Virtual host deleted'),
+	delivery_limit: t('Over the delivery limit'),
+	former_ttl: t('Expired by a former TTL'),
+	get: t('Removed by a get'),
+	no_destination: t('Had no destination'),
+	no_room: t('Destination was full'),
 });
 
 /** The queues of an entry that is not named after its queue. @param {Obj} e */

@@ -90,7 +90,11 @@ func (p *program) send(c *model.Command) error {
 	case ops.MoveQueue:
 		return p.control(s, "move_queue", nil)
 	case ops.Limit:
-		return p.limit(c)
+		return p.setPolicy(c, "max-length", s.Count)
+	case ops.TTL:
+		return p.setPolicy(c, "message-ttl", ops.TTLMs)
+	case ops.Take:
+		return p.take(s)
 	case ops.Retain:
 		return p.retain(c)
 	case ops.Undo:
@@ -161,10 +165,24 @@ func (p *program) deleteMessages(s ops.Step) error {
 	return nil
 }
 
-func (p *program) limit(c *model.Command) error {
+// take is also recorded as a consumer, because it holds its messages for a while.
+func (p *program) take(s ops.Step) error {
+	holder := &model.Consumer{Span: span(p.Now(), model.Never), Queue: s.Queue}
+	p.record(func(h *model.History) { h.Consumers = append(h.Consumers, holder) })
+
+	body := map[string]any{"count": s.Count, "ackmode": "ack_requeue_false", "encoding": "base64"}
+	err := p.request(s.Node, http.MethodPost, p.queuePath(s.Queue)+"/get"+queryOf(s), body, nil)
+	if err == nil || isRefusal(err) {
+		p.record(func(*model.History) { holder.To = p.Now() })
+	}
+	return err
+}
+
+// setPolicy gives a queue a policy for the time of a step.
+func (p *program) setPolicy(c *model.Command, key string, value int) error {
 	s := c.Step
 	path := "/api/policies/" + p.vhost + "/" + s.Queue
-	policy := map[string]any{"pattern": "^" + s.Queue + "$", "apply-to": "queues", "definition": map[string]any{"max-length": s.Count}}
+	policy := map[string]any{"pattern": "^" + s.Queue + "$", "apply-to": "queues", "definition": map[string]any{key: value}}
 
 	err := p.request(s.Node, http.MethodPut, path+queryOf(s), policy, nil)
 	return p.revert(c, err, func(node int) error { return remote.Remove(p.Clusters[0], node, path) })

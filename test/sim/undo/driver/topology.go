@@ -66,6 +66,7 @@ func (p *program) argumentsOf(queue string) (arguments mq.Table) {
 	addIf(isWork && spec.DeadLetters, "x-dead-letter-exchange", "")
 	addIf(isWork && spec.DeadLetters, "x-dead-letter-routing-key", ops.Dead)
 	addIf(isWork && spec.Keeping == ops.ByArgument, "x-keep-acknowledged", p.keepTime())
+	addIf(isWork && spec.HasDeliveryLimit, "x-delivery-limit", int64(0))
 	addIf(queue == ops.Narrow, "x-max-length", int64(narrowLength))
 	addIf(queue == ops.Narrow, "x-overflow", "reject-publish")
 	addIf(queue == ops.Expiring, "x-expires", int64(ops.ExpiresMs))

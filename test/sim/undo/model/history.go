@@ -89,6 +89,8 @@ type Entry struct {
 const (
 	expiredQueue     = "expired_queue"
 	autoDeletedQueue = "auto_deleted_queue"
+	deliveryLimit    = "delivery_limit"
+	noDestination    = "no_destination"
 )
 
 // DeletedVHost is the kind of entry that DeleteVHost causes.

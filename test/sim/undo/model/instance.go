@@ -150,7 +150,7 @@ func (c *checker) followRemoval(x *instance, s *stay, r *removal) {
 		x.mayBeSeparated = true
 	}
 	if r.op == ops.Limit && c.Program.DeadLetters {
-		c.handOver(x, ops.Dead, r, span(from, c.settled(r.To)))
+		c.handOverOrGiveUp(x, s.queue, ops.Dead, r, span(from, c.settled(r.To)))
 	}
 
 	for _, undo := range c.commandsOf(ops.Undo) {
@@ -181,7 +181,7 @@ func (c *checker) followHandovers(x *instance, s *stay) {
 
 	for _, d := range x.family.deliveries {
 		if d.Settlement == ops.Reject && d.Consumer.Queue == s.queue {
-			c.handOver(x, ops.Dead, d, span(d.Settled.From, c.settled(d.Settled.To)))
+			c.handOverOrGiveUp(x, s.queue, ops.Dead, d, span(d.Settled.From, c.settled(d.Settled.To)))
 		}
 	}
 
@@ -189,8 +189,8 @@ func (c *checker) followHandovers(x *instance, s *stay) {
 	clocks := c.Clocks.Since(m.From)
 	due := span(max(s.arrival.From, m.From+m.Delay-rounding-clocks.Early), c.settled(max(s.arrival.To, m.To+m.Delay+clocks.Late)))
 	if s.queue == ops.Delayed && due.From <= s.until {
-		x.mayBeLost = x.mayBeLost || c.mayLackDeclarations(due) || clocks.Late > harmlessClockError
-		c.handOver(x, ops.Late, m, due)
+		x.mayBeLost = x.mayBeLost || clocks.Late > harmlessClockError
+		c.handOverOrGiveUp(x, s.queue, ops.Late, m, due)
 	}
 }
 

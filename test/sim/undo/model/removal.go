@@ -32,6 +32,8 @@ var kinds = map[ops.Op]string{
 	ops.Purge:          "purge",
 	ops.DeleteMessages: "deleted_messages",
 	ops.Limit:          "policy",
+	ops.Take:           "get",
+	ops.TTL:            "former_ttl",
 	ops.DeleteQueue:    "deleted_queue",
 	ops.DeleteExchange: "deleted_exchange",
 	ops.DeleteVHost:    DeletedVHost,
@@ -45,7 +47,7 @@ func (r *removal) isDeletion() bool {
 
 // mayHaveCaused reports whether an entry can be that of the removal. A limit's policy has the name of its queue.
 func (c *checker) mayHaveCaused(r *removal, e *Entry) bool {
-	return e.Kind == r.kind && r.covers(e.Name) && c.removalTime(e).Overlaps(span(r.From, r.To+latency))
+	return e.Kind == r.kind && r.covers(e.Name) && (r.recurs() || c.removalTime(e).Overlaps(span(r.From, r.To+latency)))
 }
 
 // removalTime returns when the removal of an entry can have been dated.
@@ -74,6 +76,7 @@ func (c *checker) listRemovals() {
 			c.completeLimit(r)
 		}
 	}
+	c.listGivenUp()
 
 	for _, queue := range c.Program.Queues {
 		c.markEvictions(queue)
@@ -103,6 +106,7 @@ func (c *checker) removalOf(command *Command) *removal {
 		hasActed := command.Effective.To-command.Effective.From >= latency && !c.hasFault(r.Span)
 		r.takesAll = r.isDone && s.Count == 0 && hasActed && !c.mayHoldMessages(command)
 		r.To = c.afterFaults(r.To)
+	case r.recurs():
 	default:
 		r.takesAll = r.isDone && !c.mayHoldMessages(command)
 	}
@@ -187,7 +191,7 @@ func (c *checker) mayErase(r *removal, queue string, from time.Duration) bool {
 		case s.Op == ops.Erase:
 			return c.mayHaveCaused(r, command.Entry)
 		default: // the older entries of a queue end with it
-			return s.Op == ops.DeleteQueue && s.Permanent && s.Queue == queue && !r.isDeletion()
+			return (s.Op == ops.DeleteQueue || s.Op == ops.DeleteExchange) && s.Permanent && s.Queue == queue && !r.isDeletion()
 		}
 	})
 }

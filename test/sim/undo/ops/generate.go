@@ -55,9 +55,23 @@ func (g *generator) drawProgram() {
 	}
 	g.mistakes = []func(){g.addPurge, g.addQueueDeletion}
 	g.allow(0.4, g.addMessageDeletion)
-	g.allow(0.4, g.addLimit)
+	g.allow(0.3, g.addTake)
+
+	// Only one policy applies to a queue. With dead letters, nothing but their absent destination gives messages up.
+	switch {
+	case p.DeadLetters:
+		g.allow(0.4, g.addLimit)
+		g.allow(0.6, g.addLettersWithoutDestination)
+	case g.chance(0.25):
+		g.allow(1, g.addFormerTTL)
+	case g.chance(0.25):
+		p.HasDeliveryLimit = true
+		g.allow(1, g.addCrashingWorker)
+	default:
+		g.allow(0.6, g.addLimit)
+	}
 	g.allow(0.25, g.addVHostDeletion)
-	g.allow(0.2, g.addExchangeDeletion, Late)
+	g.allow(0.25, g.addDelayedMistake, Late)
 	g.allow(0.2, g.addExpiry, Expiring)
 	g.allow(0.2, g.addAutoDeletion, AutoDelete)
 
@@ -175,10 +189,38 @@ func (g *generator) addVHostDeletion() {
 	g.maybeDeclare()
 }
 
-func (g *generator) addExchangeDeletion() {
+// addDelayedMistake deletes the delayed exchange or its queue while messages wait.
+func (g *generator) addDelayedMistake() {
 	g.add(Step{Op: Publish, Queue: Delayed, Count: pick(g, 2, 8), Bytes: 20, DelayMs: pick(g, 50, 800, 1500)})
-	g.add(Step{Op: DeleteExchange, Queue: Delayed, Permanent: g.isPermanent()})
+	if g.chance(0.6) {
+		g.add(Step{Op: DeleteExchange, Queue: Delayed, Permanent: g.isPermanent()})
+	} else {
+		g.add(Step{Op: DeleteQueue, Queue: Late})
+		g.add(Step{Op: Publish, Queue: First, Count: 1, Bytes: 10, PauseMs: 900})
+	}
 	g.maybeDeclare()
+}
+
+func (g *generator) addTake() {
+	g.add(Step{Op: Take, Queue: g.fill(), Count: pick(g, 1, 4, 20), Permanent: g.isPermanent()})
+}
+
+func (g *generator) addLettersWithoutDestination() {
+	queue := g.fill()
+	g.add(Step{Op: DeleteQueue, Queue: Dead})
+	g.add(Step{Op: Consume, Queue: queue, Settlement: Reject, Count: pick(g, 1, 4, 40), Prefetch: pick(g, 1, 20), LastsMs: 80})
+	g.maybeDeclare()
+}
+
+func (g *generator) addFormerTTL() {
+	queue := g.workQueue()
+	g.add(Step{Op: TTL, Queue: queue, LastsMs: 200, Async: true})
+	g.add(Step{Op: Publish, Queue: queue, Count: pick(g, 2, 12), Bytes: 10, PauseMs: 60})
+	g.add(Step{Op: Publish, Queue: queue, Count: 2, Bytes: 10, PauseMs: TTLMs + 100})
+}
+
+func (g *generator) addCrashingWorker() {
+	g.add(Step{Op: Consume, Queue: g.fill(), Prefetch: pick(g, 1, 3, 20), LastsMs: 30})
 }
 
 func (g *generator) addLimit() {

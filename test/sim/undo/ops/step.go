@@ -20,6 +20,8 @@ const (
 	DeleteExchange Op = "delete_exchange" // Delayed, with the messages that wait in it
 	DeleteVHost    Op = "delete_vhost"
 	Limit          Op = "limit" // a policy allows Count messages for LastsMs
+	Take           Op = "take"  // a get over HTTP that removes Count messages
+	TTL            Op = "ttl"   // a policy gives messages TTLMs for LastsMs; never permanent
 )
 
 // The other steps of operators.
@@ -59,8 +61,10 @@ type Program struct {
 	Queues      []string // in the order of their declaration
 	Priorities  bool     `json:",omitempty"`
 	DeadLetters bool     `json:",omitempty"`
-	Keeping     Keeping  `json:",omitempty"`
-	KeepMs      int      `json:",omitempty"`
+	// HasDeliveryLimit makes First and Second give up the messages that a consumer leaves behind.
+	HasDeliveryLimit bool    `json:",omitempty"`
+	Keeping          Keeping `json:",omitempty"`
+	KeepMs           int     `json:",omitempty"`
 }
 
 // Settlement is what a consumer does with its messages.
@@ -118,3 +122,6 @@ func IsWorkQueue(queue string) bool { return queue == First || queue == Second }
 
 // ExpiresMs is the x-expires of the queue Expiring.
 const ExpiresMs = 1200
+
+// TTLMs is the message TTL of the step TTL.
+const TTLMs = 900
