@@ -137,6 +137,23 @@ func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []m
 	return ch.deliveries.unacked.Mark(tag, multiple, dst)
 }
 
+// heldQueues returns the queues of the deliveries that a settlement would cover.
+func (o *writeQueue) heldQueues(ch *channel, tag uint64, multiple bool) map[mq.QueueID]bool {
+	o.Lock()
+	defer o.Unlock()
+
+	first, last := tag, tag
+	if multiple {
+		first, last = 0, cmp.Or(tag, math.MaxUint64)
+	}
+
+	queues := map[mq.QueueID]bool{}
+	for h := range ch.deliveries.unacked.Held(first, last) {
+		queues[h.Queue] = true
+	}
+	return queues
+}
+
 // removeSettled removes the n most recently marked deliveries, and releases parked ones in their place.
 func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.Lock()

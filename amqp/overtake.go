@@ -3,14 +3,22 @@ package amqp
 import (
 	"context"
 	"sync"
+	"time"
 
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/mq"
 )
 
-// A queue can be blocked for hours, and a client that publishes to it may also be its consumer. The settlements of a
-// channel therefore overtake its blocked publishes. They overtake no other method, since that could change their meaning.
+// A queue can be blocked for hours, and a client that publishes to it may also be its consumer. With confirms, the
+// settlements of a channel therefore overtake its blocked publishes: after a crash, a missing confirm tells the client
+// what was lost. They overtake no other method, since that could change their meaning.
+//
+// Without confirms, a crash would lose both a job and its result, so settlements keep their turn. One that removes a
+// message from a blocked queue releases the publishes before it instead, or that queue could never be emptied.
+
+// offerInterval is how often the waiting settlements are looked at again, because their queues may have been blocked since.
+const offerInterval = time.Second
 
 // publishFunc is Publish or PublishStaged of a frontend.Channel.
 type publishFunc func(context.Context, *mq.Publish) (mq.Outcome, error)
@@ -23,7 +31,7 @@ func (s *slot) publishInBacklog(ctx context.Context, publish publishFunc) error 
 		s.conn.MarkBlocked(reason)
 		if stop == nil {
 			s.conn.blockedPublishes.Add(1)
-			stop = s.startOvertaking(ctx)
+			stop = s.startOvertaking(ctx, s.treatSettlements(p))
 		}
 	}
 
@@ -35,14 +43,63 @@ func (s *slot) publishInBacklog(ctx context.Context, publish publishFunc) error 
 	return s.finishPublish(outcome, err)
 }
 
-// startOvertaking handles the settlements in the backlog until stop is called. The slot's owner is inside the broker
+// settlementFunc is offered a settlement behind a blocked publish.
+type settlementFunc func(method uint16, payload []byte) frontend.Overtaking
+
+// treatSettlements returns what is done with the settlements behind a message that is blocked.
+func (s *slot) treatSettlements(p *mq.Publish) settlementFunc {
+	if s.ch.confirms != nil {
+		return s.settleEarly
+	}
+
+	released := make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	p.Released = released
+	return func(method uint16, payload []byte) frontend.Overtaking {
+		if !s.emptiesBlockedQueue(method, payload) {
+			return frontend.MayBeOvertaken // only looked at
+		}
+		release()
+		return frontend.HoldsBack
+	}
+}
+
+func (s *slot) emptiesBlockedQueue(method uint16, payload []byte) bool {
+	st, err := parseSettlement(method, payload)
+	if err != nil || !st.verdict.Removes() {
+		return false
+	}
+
+	for id := range s.conn.out.heldQueues(s.ch, st.tag, st.multiple) {
+		if s.conn.IsQueueBlocked(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// settleEarly leaves a settlement that fails. Its error closes the channel, which must not happen before the earlier
+// messages are published. It then fails again in its turn.
+func (s *slot) settleEarly(method uint16, payload []byte) frontend.Overtaking {
+	if s.handleSettlement(method, payload) != nil {
+		return frontend.HoldsBack
+	}
+	return frontend.Handled
+}
+
+// startOvertaking offers the settlements in the backlog to treat until stop is called. The slot's owner is inside the broker
 // meanwhile, and uses none of the state that a settlement changes.
-func (s *slot) startOvertaking(ctx context.Context) (stop func()) {
+func (s *slot) startOvertaking(ctx context.Context, treat settlementFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var worker sync.WaitGroup
 	worker.Go(func() {
 		defer s.conn.Recover("settlements")
-		s.backlog.Overtake(ctx, s.settleEarly, s.conn.session.Flush)
+		for ctx.Err() == nil {
+			round, endRound := context.WithTimeout(ctx, offerInterval)
+			s.backlog.Overtake(round, func(w deferredWork) frontend.Overtaking { return s.offer(w, treat) }, s.conn.session.Flush)
+			<-round.Done()
+			endRound()
+		}
 	})
 
 	return func() {
@@ -55,7 +112,7 @@ func (s *slot) startOvertaking(ctx context.Context) (stop func()) {
 // have confirms: later settlements, also of other channels, may have taken effect. A link sends its messages again.
 func (c *conn) mustKeepBlockedMessages() bool { return c.blockedPublishes.Load() > 0 && !c.caps.links }
 
-func (s *slot) settleEarly(w deferredWork) frontend.Overtaking {
+func (s *slot) offer(w deferredWork, treat settlementFunc) frontend.Overtaking {
 	if w.method != nil || s.conn.HasOrphans() {
 		return frontend.HoldsBack
 	}
@@ -72,11 +129,7 @@ func (s *slot) settleEarly(w deferredWork) frontend.Overtaking {
 	case methodPublish:
 		return frontend.MayBeOvertaken
 	case methodAck, methodNack, methodReject:
-		// An error closes the channel, which must not happen before the earlier messages are published. The frame then
-		// fails again in its turn.
-		if s.handleSettlement(method, w.frame.Payload) == nil {
-			return frontend.Handled
-		}
+		return treat(method, w.frame.Payload)
 	}
 	return frontend.HoldsBack
 }

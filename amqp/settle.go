@@ -34,28 +34,36 @@ func continuesBatch(f wire.Frame) bool {
 	return false
 }
 
-// handleSettlement handles basic.ack, basic.nack and basic.reject.
-func (s *slot) handleSettlement(method uint16, payload []byte) error {
+// settlement is a basic.ack, a basic.nack or a basic.reject.
+type settlement struct {
+	verdict  mq.Verdict
+	tag      uint64
+	multiple bool
+}
+
+func parseSettlement(method uint16, payload []byte) (settlement, error) {
 	switch method {
 	case methodAck:
 		var m wire.BasicAck
-		if err := wire.ParseAck(payload, &m); err != nil {
-			return err
-		}
-		return s.settle(mq.Ack, m.DeliveryTag, m.Multiple)
+		err := wire.ParseAck(payload, &m)
+		return settlement{mq.Ack, m.DeliveryTag, m.Multiple}, err
 	case methodNack:
 		var m wire.BasicNack
-		if err := wire.ParseNack(payload, &m); err != nil {
-			return err
-		}
-		return s.settle(negativeVerdict(m.Requeue, mq.Requeue), m.DeliveryTag, m.Multiple)
+		err := wire.ParseNack(payload, &m)
+		return settlement{negativeVerdict(m.Requeue, mq.Requeue), m.DeliveryTag, m.Multiple}, err
 	default:
 		var m wire.BasicReject
-		if err := wire.ParseReject(payload, &m); err != nil {
-			return err
-		}
-		return s.settle(negativeVerdict(m.Requeue, mq.Fail), m.DeliveryTag, false)
+		err := wire.ParseReject(payload, &m)
+		return settlement{negativeVerdict(m.Requeue, mq.Fail), m.DeliveryTag, false}, err
 	}
+}
+
+func (s *slot) handleSettlement(method uint16, payload []byte) error {
+	st, err := parseSettlement(method, payload)
+	if err != nil {
+		return err
+	}
+	return s.settle(st.verdict, st.tag, st.multiple)
 }
 
 // negativeVerdict returns the verdict of a nack or a reject. With requeue the two differ: only a reject

@@ -134,6 +134,13 @@ type blockingSession interface {
 	// FindBlock returns why a message would wait for a blocked queue, or "", and a function that waits until it would not.
 	// It publishes nothing, so the message needs no body.
 	FindBlock(p mq.Publish) (reason string, awaitEnd func(context.Context) error)
+	IsBlocked(mq.QueueID) bool
+}
+
+// IsQueueBlocked reports whether messages for a queue have to wait.
+func (c *Conn) IsQueueBlocked(id mq.QueueID) bool {
+	session, canBlock := c.session.(blockingSession)
+	return canBlock && session.IsBlocked(id)
 }
 
 // ReserveRoutedInput is ReserveInput for a protocol that knows where a message goes before it reads the body. head

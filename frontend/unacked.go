@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"iter"
 	"slices"
 	"sort"
 
@@ -115,6 +116,18 @@ func (u *UnackedSet[V]) TakeFunc(first, last uint64, take func(tag uint64, h mq.
 		}
 	}
 	u.compact()
+}
+
+// Held iterates over the deliveries from first to last that are neither settled nor marked.
+func (u *UnackedSet[V]) Held(first, last uint64) iter.Seq[mq.Held] {
+	return func(yield func(mq.Held) bool) {
+		at, _ := u.find(first)
+		for at = max(at, u.head); at < len(u.entries) && u.entries[at].tag <= last; at++ {
+			if u.entries[at].state == stateLive && !yield(u.entries[at].held) {
+				return
+			}
+		}
+	}
 }
 
 // Mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to

@@ -102,6 +102,9 @@ type Publish struct {
 	// Waits, if set, is a callback that receives the reason before Publish blocks for a memory or disk alarm.
 	// It is called at most once per Publish, and may call the session.
 	Waits func(reason string)
+	// Released, if set, is closed when the publisher must get on in order to empty a blocked queue. The message then waits
+	// only for alarms. Waits may set it.
+	Released <-chan struct{}
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark

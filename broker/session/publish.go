@@ -46,7 +46,7 @@ func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWa
 	}
 	// The wait precedes all effects, because a caller may cancel it and publish the message again.
 	if s.home.Alarms.MayBlock() && len(r.Targets) > 0 {
-		if err := s.awaitAlarms(ctx, r.Targets, p.Waits, waiter); err != nil {
+		if err := s.awaitAlarms(ctx, r.Targets, p, waiter); err != nil {
 			return 0, err
 		}
 	}
@@ -89,6 +89,9 @@ func (s *Session) FindBlock(p mq.Publish) (reason string, awaitEnd func(context.
 	targets := r.Targets
 	return alarms.Reason(targets), func(ctx context.Context) error { return alarms.AwaitAlarms(ctx, targets, func(string) {}) }
 }
+
+// IsBlocked reports whether a queue is blocked.
+func (s *Session) IsBlocked(id mq.QueueID) bool { return s.home.Alarms.Blocked.Blocks(id) }
 
 // outcomeWithoutLeader returns the outcome of a message that TryPublish cannot route. Its queues are unknown, so any
 // alarm may block it.
@@ -219,8 +222,8 @@ func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
 	return outbox.ConfirmIfDeleted
 }
 
-// awaitAlarms waits until no alarm or blocked queue stops a message for targets. onBlocked and waiter may be nil.
-func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string), waiter alarmWaiter) error {
+// awaitAlarms waits until no alarm or blocked queue stops a message for targets. waiter may be nil.
+func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, p *mq.Publish, waiter alarmWaiter) error {
 	alarms := s.home.Alarms
 	reason := alarms.Reason(targets)
 	if reason == "" {
@@ -230,11 +233,11 @@ func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlo
 	if s.refusesBlocked {
 		return s.refuseIfBlocked(ctx, targets)
 	}
-	if onBlocked != nil {
-		onBlocked(reason)
+	if p.Waits != nil {
+		p.Waits(reason)
 	}
-	kept := slices.Clone(targets)
-	awaitEnd := func(ctx context.Context) error { return alarms.AwaitAlarms(ctx, kept, func(string) {}) }
+	kept, released := slices.Clone(targets), p.Released
+	awaitEnd := func(ctx context.Context) error { return alarms.AwaitAlarmsOrRelease(ctx, kept, released) }
 	if waiter == nil {
 		return awaitEnd(ctx)
 	}

@@ -167,7 +167,7 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 	case p.Mark != nil || isReply(p, routed.senderKeys.Keys):
 		return 0, mq.NotCommitted("a direct reply or a link's message cannot be part of an atomic transaction; publish it on another channel")
 	}
-	if err := c.awaitTargets(ctx, routed.Targets, p.Waits); err != nil {
+	if err := c.awaitTargets(ctx, routed.Targets, p); err != nil {
 		return 0, err
 	}
 	err = c.checkCanFit(ctx, routed.Targets, len(p.Content.Body()))
@@ -192,11 +192,11 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 
 // awaitTargets waits until no alarm blocks a message, it cannot overtake the client's earlier ones, and its queues
 // are known to all nodes.
-func (c *atomicCommit) awaitTargets(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
+func (c *atomicCommit) awaitTargets(ctx context.Context, targets []route.Target, p *mq.Publish) error {
 	h := c.session.home
 	if len(targets) > 0 && (h.Alarms.Raised() || h.Alarms.HasBlockedQueue(targets)) {
 		c.outbox.Flush()
-		if err := c.session.awaitAlarms(ctx, append(slices.Clip(targets), route.Target{Group: c.source.Group}), onBlocked, nil); err != nil {
+		if err := c.session.awaitAlarms(ctx, append(slices.Clip(targets), route.Target{Group: c.source.Group}), p, nil); err != nil {
 			return err
 		}
 	}

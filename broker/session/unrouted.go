@@ -187,7 +187,7 @@ func (s *Session) holdMessage(ctx context.Context, p *mq.Publish, waiter alarmWa
 		return false, nil
 	}
 	if s.home.Alarms.MayBlock() {
-		if err := s.awaitAlarms(ctx, routed.Targets, p.Waits, waiter); err != nil {
+		if err := s.awaitAlarms(ctx, routed.Targets, p, waiter); err != nil {
 			return false, err
 		}
 	}

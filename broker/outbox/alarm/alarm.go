@@ -147,9 +147,19 @@ func (t *Table) ForgetAlarm(node mq.NodeID) {
 // AwaitAlarms waits until neither an alarm nor one of its queues blocks a message for targets, or ctx ends. If it has
 // to wait, it first calls onBlocked, once.
 func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
+	return t.await(ctx, targets, onBlocked, nil)
+}
+
+// AwaitAlarmsOrRelease is AwaitAlarms for a message with mq.Publish.Released.
+func (t *Table) AwaitAlarmsOrRelease(ctx context.Context, targets []route.Target, released <-chan struct{}) error {
+	return t.await(ctx, targets, func(string) {}, released)
+}
+
+func (t *Table) await(ctx context.Context, targets []route.Target, onBlocked func(reason string), released <-chan struct{}) error {
+	blocks := t.Blocked.Blocks
 	for first := true; ; first = false {
 		alarm, changed := t.blockingAlarm(targets)
-		id, isQueueBlocked := t.findBlockedQueue(targets)
+		id, isQueueBlocked := findQueue(targets, blocks)
 		switch {
 		case !alarm.Raised() && !isQueueBlocked:
 			return nil
@@ -161,6 +171,8 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlock
 
 		select {
 		case <-changed:
+		case <-released:
+			blocks, released = t.Blocked.BlocksReleased, nil
 		case <-time.After(recheckInterval):
 		case <-ctx.Done():
 		}
@@ -202,9 +214,13 @@ func (t *Table) findBlockedQueue(targets []route.Target) (id mq.QueueID, found b
 	if !t.Blocked.BlocksAny() {
 		return 0, false
 	}
+	return findQueue(targets, t.Blocked.Blocks)
+}
+
+func findQueue(targets []route.Target, matches func(mq.QueueID) bool) (id mq.QueueID, found bool) {
 	for i := range targets {
 		for _, id := range targets[i].Queues {
-			if t.Blocked.Blocks(id) {
+			if matches(id) {
 				return id, true
 			}
 		}

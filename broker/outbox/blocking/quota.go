@@ -1,6 +1,7 @@
 package blocking
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -16,6 +17,9 @@ import (
 // that have done so hold 1/admittedDivisor of the quota together. The rest of the vhost does not count for that, so a
 // vhost can also work off a backlog that is far above a new quota.
 const keepingUpDivisor, admittedDivisor = 50, 4
+
+// releasedBytesMin lets the workers of a vhost with a small quota finish jobs that have larger results.
+const releasedBytesMin = 4 << 20
 
 // Quota is the limit max-bytes of a vhost, and what the vhost holds.
 type Quota struct {
@@ -176,6 +180,22 @@ func (t *Table) findAtQuotaLocked(v *meta.View) (vhosts map[string]bool, keeping
 		}
 	}
 	return vhosts, keepingUp
+}
+
+// findGrowingLocked returns those of the vhosts at their quota that have since grown by 1/admittedDivisor of it, and by
+// releasedBytesMin. Their clients are not working off a backlog, whatever they acknowledge.
+func (t *Table) findGrowingLocked(atQuota map[string]bool) map[string]bool {
+	lowest, growing := map[string]int64{}, map[string]bool{}
+	for vhost := range atQuota {
+		q := t.quotas[vhost]
+		lowest[vhost] = min(q.UsedBytes, cmp.Or(t.lowestUsage[vhost], q.UsedBytes))
+		if q.UsedBytes-lowest[vhost] >= max(q.MaxBytes/admittedDivisor, releasedBytesMin) {
+			growing[vhost] = true
+		}
+	}
+
+	t.lowestUsage = lowest
+	return growing
 }
 
 func (b *blockedQueues) isAtQuota(v *meta.View, id mq.QueueID) bool {

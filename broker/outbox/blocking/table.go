@@ -40,6 +40,7 @@ type Table struct {
 	quotaReports map[mq.NodeID]QuotaReport
 	groupUsage   map[mq.GroupID]GroupUsage // the newest of each group
 	quotas       map[string]Quota          // by vhost
+	lowestUsage  map[string]int64          // of the vhosts at their quota, since they have reached it
 }
 
 // blockedQueues is immutable.
@@ -47,6 +48,7 @@ type blockedQueues struct {
 	onShortDisk map[mq.QueueID]LargeQueue
 	atQuota     map[string]bool     // the vhosts that have reached their quota
 	keepingUp   map[mq.QueueID]bool // their queues that go on nevertheless
+	growing     map[string]bool     // those of the vhosts that have grown much at their quota
 }
 
 func (b *blockedQueues) equal(other *blockedQueues) bool {
@@ -55,7 +57,8 @@ func (b *blockedQueues) equal(other *blockedQueues) bool {
 	}
 	return maps.Equal(b.onShortDisk, other.onShortDisk) &&
 		maps.Equal(b.atQuota, other.atQuota) &&
-		maps.Equal(b.keepingUp, other.keepingUp)
+		maps.Equal(b.keepingUp, other.keepingUp) &&
+		maps.Equal(b.growing, other.growing)
 }
 
 // New returns a Table that blocks nothing. It calls onChange, without a lock, whenever the blocked queues have changed.
@@ -79,6 +82,7 @@ func (t *Table) update(change func()) {
 	blocked := &blockedQueues{onShortDisk: t.findOnShortDiskLocked(v)}
 	t.sumUsageLocked(v)
 	blocked.atQuota, blocked.keepingUp = t.findAtQuotaLocked(v)
+	blocked.growing = t.findGrowingLocked(blocked.atQuota)
 	if len(blocked.onShortDisk) == 0 && len(blocked.atQuota) == 0 {
 		blocked = nil
 	}
@@ -131,6 +135,17 @@ func (t *Table) BlocksAny() bool { return t.blocked.Load() != nil }
 func (t *Table) Blocks(id mq.QueueID) bool {
 	b := t.blocked.Load()
 	return b != nil && (b.isOnShortDisk(id) || b.isAtQuota(t.view(), id))
+}
+
+// BlocksReleased is Blocks for a message with mq.Publish.Released. On a short disk, the alarm bounds such messages.
+func (t *Table) BlocksReleased(id mq.QueueID) bool {
+	b := t.blocked.Load()
+	if b == nil {
+		return false
+	}
+
+	v := t.view()
+	return b.isAtQuota(v, id) && b.growing[v.QueueByID(id).VHost]
 }
 
 // Reason returns why a publish to a queue must wait, or "". It names nothing outside the queue's vhost.

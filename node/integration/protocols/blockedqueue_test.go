@@ -99,7 +99,7 @@ func TestABlockedQueueStopsOnlyItsOwnChannel(t *testing.T) {
 	})
 }
 
-func TestAcknowledgementsOvertakeBlockedPublishesOfTheirChannel(t *testing.T) {
+func TestConsumerEmptiesABlockedQueueToWhichItPublishes(t *testing.T) {
 	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
 		_, ch, blocked := n.openPublisher()
 		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "large", 1)
@@ -116,6 +116,75 @@ func TestAcknowledgementsOvertakeBlockedPublishesOfTheirChannel(t *testing.T) {
 		if last := strings.Join(bodies[largeQueueMessages:], " "); last != "first second" {
 			t.Errorf("the last messages are %.40q", last)
 		}
+	})
+}
+
+// If the acknowledgement took effect, a crash would lose both the job and its result.
+func TestAcknowledgementWaitsForABlockedPublishWithoutAConfirm(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, setup *amqp091.Channel) {
+		nodetest.Publish(t, setup, "small", "job")
+		_, ch, _ := n.openPublisher()
+		job := <-nodetest.ConsumeWithPrefetch(t, ch, "small", 1)
+		n.publish(ch, "large", []byte("result"))
+		nodetest.MustSucceed(t, job.Ack(false))
+
+		nodetest.PassTime(t, time.Minute)
+		if n.count("small") != 1 || n.count("large") != largeQueueMessages {
+			t.Fatalf("there are %d jobs and %d results", n.count("small"), n.count("large")-largeQueueMessages)
+		}
+
+		n.headroom.Store(100 << 30)
+		n.awaitCount("small", 0)
+		n.awaitCount("large", largeQueueMessages+1)
+	})
+}
+
+func TestAcknowledgementsReleaseOnlySoMuchAtAQuota(t *testing.T) {
+	const quota, resultBytes, releasedBytes = 1 << 20, 1 << 20, 4 << 20
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := shortNode{Node: nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady(), t: t}
+		nodetest.DeclareFilledQueue(t, n.Channel(), "large", nil, 1100, 1<<10)
+		n.ExpectCtl("", "set_vhost_limits", fmt.Sprintf(`{"max-bytes":%d}`, quota))
+		nodetest.Await(t, "the quota", func() bool { return n.Broker.IsAtQuota("/") })
+
+		_, ch, _ := n.openPublisher()
+		deliveries, jobs := nodetest.ConsumeWithPrefetch(t, ch, "large", 1), 0
+		for isBlocked := false; !isBlocked && jobs < 20; {
+			select {
+			case d := <-deliveries:
+				n.publish(ch, "large", make([]byte, resultBytes))
+				nodetest.MustSucceed(t, d.Ack(false))
+				nodetest.PassTime(t, time.Second)
+				jobs++
+			case <-time.After(time.Minute):
+				isBlocked = true
+			}
+		}
+
+		if jobs < 2 || jobs > releasedBytes/resultBytes+2 {
+			t.Errorf("the worker has got %d jobs", jobs)
+		}
+	})
+}
+
+func TestWaitingAcknowledgementReleasesOnceItsQueueIsBlocked(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := shortNode{Node: nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady(), t: t}
+		setup := n.Channel()
+		nodetest.DeclareFilledQueue(t, setup, "results", nil, 110, 10<<10)
+		nodetest.DeclareFilledQueue(t, setup, "jobs", nil, 1, 10)
+		_, ch, _ := n.openPublisher()
+		job := <-nodetest.ConsumeWithPrefetch(t, ch, "jobs", 1)
+		n.ExpectCtl("", "set_vhost_limits", `{"max-bytes":1048576}`)
+		nodetest.PassTime(t, 5*time.Second)
+
+		n.publish(ch, "results", []byte("result"))
+		nodetest.MustSucceed(t, job.Ack(false))
+		nodetest.PassTime(t, 5*time.Second)
+		n.awaitCount("results", 110)
+
+		n.publish(setup, "jobs", make([]byte, 100<<10)) // it no longer keeps up
+		n.awaitCount("results", 111)
 	})
 }
 
@@ -136,7 +205,7 @@ func TestAWrongAcknowledgementWaitsForBlockedPublishes(t *testing.T) {
 	})
 }
 
-// The acknowledgement has taken effect, so the result that preceded it must not be lost.
+// The acknowledgement has taken effect, or is about to, so the result that preceded it must not be lost.
 func TestOvertakenMessagesOutliveTheirConnection(t *testing.T) {
 	ends := map[string]func(shortNode, *amqp091.Connection){
 		"stop":  func(shortNode, *amqp091.Connection) {},
@@ -160,7 +229,10 @@ func TestOvertakenMessagesOutliveTheirConnection(t *testing.T) {
 					job := <-nodetest.ConsumeWithPrefetch(t, ch, "small", 1)
 					n.publish(ch, "large", []byte("result"))
 					nodetest.MustSucceed(t, job.Ack(false))
-					n.awaitCount("small", 0)
+					if confirms {
+						n.awaitCount("small", 0)
+					}
+					nodetest.PassTime(t, time.Second)
 
 					end(n, conn)
 					nodetest.PassTime(t, 20*time.Second)
