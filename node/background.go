@@ -110,9 +110,31 @@ func (n *Node) maintainContents(ctx context.Context) {
 	}
 	n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
 	n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
+	n.warnFailed("recording a clock that was ahead", n.recordClockAhead(ctx))
 	n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
 	n.warnFailed("erasing kept messages for a standby with a full disk", n.giveWayToStandby(ctx))
 	n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
+}
+
+// recordClockAhead lets the leaders of queues correct the expiries that this node may have dated too late.
+func (n *Node) recordClockAhead(ctx context.Context) error {
+	fromMs, toMs, found := n.clock.DatedAhead()
+	if !found || n.broker.View().DatedAhead(fromMs, toMs) {
+		return nil
+	}
+	return n.recordDatedAhead(ctx, fromMs, toMs)
+}
+
+func (n *Node) recordDatedAhead(ctx context.Context, fromMs, toMs int64) error {
+	ctx, cancel := context.WithTimeout(ctx, reconcileInterval)
+	defer cancel()
+	current, err := n.broker.Metadata().Current(ctx)
+	if err != nil {
+		return err
+	}
+
+	_, err = n.broker.Metadata().Propose(ctx, current.NoteDatedAhead(fromMs, toMs, n.clock.EarliestMs()))
+	return err
 }
 
 // loadContents creates the event exchange and imports the definitions, unless the cluster is passive.

@@ -41,6 +41,7 @@ type queueExpiry struct {
 	passedSeq  mq.Seq      // messages up to this one have waited while no consumer could take them
 	extensions []extension // in the order of their messages
 	clock      expiryClock
+	watch      ttlWatch
 }
 
 // isExpired reports whether a message has expired. A message with a TTL of 0 expires only if it is
@@ -78,6 +79,9 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
 		expiryMs = q.expiryOf(seq, expiryMs)
+		if known && expiryMs > nowMs {
+			expiryMs = ex.correctOverdated(q, st, seq, expiryMs, nowMs)
+		}
 		if known && isExpired(expiryMs, q.expiry.clock.read(nowMs), !deliverable) {
 			ex.l.exits.withdraw(q, seq, address.TimedOut)
 			excess.subtract(q, seq)

@@ -40,15 +40,15 @@ func (kp *keeping) trashingOfExit(q *leaderQueue, seq mq.Seq, why address.Reason
 	return nil
 }
 
-// mayHaveFormerTTL reports whether a message may have got its expiry from a TTL that its queue no longer has.
+// mayHaveFormerTTL reports whether a message may have got its expiry from a TTL that its queue no longer has. That
+// includes one that expires before its stored time, because a longer TTL may have been taken for a wrong clock.
 func (kp *keeping) mayHaveFormerTTL(q *leaderQueue, seq mq.Seq) bool {
 	untilMs := kp.formerTTLUntilMs(q)
-	if untilMs == 0 {
-		return false
-	}
-
 	expiryMs, isKnown := kp.bodies.Expiry(uint64(q.id), uint64(seq))
-	return !isKnown || expiryMs > 0 && expiryMs <= untilMs
+	if !isKnown {
+		return untilMs > 0
+	}
+	return expiryMs > 0 && expiryMs <= untilMs || expiryMs > kp.nowMs()
 }
 
 // formerTTLUntilMs asks each View only once.

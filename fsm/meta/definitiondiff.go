@@ -41,7 +41,7 @@ const LinkFilePrefix = "link_file:"
 const DefinitionsDigestSetting = "definitions_digest"
 
 func isCopiedSetting(name string) bool {
-	if isForkSetting(name) || strings.HasPrefix(name, userNamePrefix) || strings.HasPrefix(name, formerTTLPrefix) || name == TrashRetentionSetting {
+	if isForkSetting(name) || strings.HasPrefix(name, userNamePrefix) || strings.HasPrefix(name, formerTTLPrefix) || name == TrashRetentionSetting || name == clockAheadSetting {
 		return true
 	}
 	if parameter, ok := GlobalParameterName(name); ok {

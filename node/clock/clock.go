@@ -34,6 +34,7 @@ type Clock struct {
 	pollWanted chan struct{}         // cap 1
 	cancelPoll atomic.Pointer[context.CancelFunc]
 	samples    atomic.Pointer[map[string]sample] // of the last complete poll
+	dates      dates
 }
 
 // state is immutable once it is stored.

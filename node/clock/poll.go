@@ -173,6 +173,7 @@ func (c *Clock) beginPoll(p *poll) *state {
 }
 
 func (c *Clock) store(s *state) {
+	c.dates.follow(c.state.Load(), s, time.Since(c.origin))
 	c.state.Store(s)
 	c.changed.Notify()
 }

@@ -292,3 +292,44 @@ func TestPublishAfterStepOfAllClocksKeepsItsTTL(t *testing.T) {
 		}
 	})
 }
+
+func TestClockThatWasAheadAtARestartHoldsNoQueue(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		c := startShiftedCluster(t)
+		ch := c.nodes[0].Channel()
+		nodetest.Declare(t, ch, "jobs")
+		letters := amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs"}
+		nodetest.DeclareWithArgs(t, ch, "own-ttl", letters)
+		letters["x-message-ttl"] = 20_000
+		nodetest.DeclareWithArgs(t, ch, "queue-ttl", letters)
+		for _, n := range c.nodes {
+			n.Stop()
+		}
+
+		publish := func() {
+			ch := c.nodes[0].AwaitReady().Channel()
+			nodetest.MustSucceed(t, ch.Publish("", "queue-ttl", false, false, amqp091.Publishing{}))
+			nodetest.MustSucceed(t, ch.Publish("", "own-ttl", false, false, amqp091.Publishing{Expiration: "20000"}))
+			nodetest.PassTime(t, time.Second)
+		}
+		c.restart(0, 0)
+		c.restart(1, 8*time.Hour)
+		publish()
+
+		c.offsets[1].Store(0)
+		c.restart(2, 0)
+		c.nodes[2].AwaitReady()
+		publish()
+		c.wantMessages("jobs", 0)
+
+		nodetest.PassTime(t, 45*time.Second)
+		c.wantMessages("jobs", 4)
+
+		// A longer TTL is not taken for that clock's work.
+		c.nodes[0].ExpectCtl("", "set_policy", "ttl", "^lowered$", `{"message-ttl":3600000}`)
+		nodetest.DeclareFilledQueue(t, c.nodes[0].Channel(), "lowered", nil, 1, 0)
+		c.nodes[0].ExpectCtl("", "set_policy", "ttl", "^lowered$", `{"message-ttl":1000}`)
+		nodetest.PassTime(t, 10*time.Second)
+		c.wantMessages("lowered", 1)
+	})
+}
