@@ -3,8 +3,10 @@ package broker
 import (
 	"context"
 
+	"warren/broker/admin/move"
 	"warren/broker/admin/trash"
 	"warren/broker/browse"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 )
 
@@ -40,13 +42,18 @@ func (b *Broker) trashStreamGroups() (groups []trash.StreamGroup) {
 	return groups
 }
 
-// FindOverflow implements move.Queues.
-func (b *Broker) FindOverflow(ctx context.Context, vhost string, to browse.Destination, messages []*browse.Message) (problem string, _ error) {
-	v, arriving := b.View(), map[mq.QueueID]trash.Size{}
+// FindMoveProblem implements move.Queues.
+func (b *Broker) FindMoveProblem(ctx context.Context, o *move.Order, to browse.Destination, messages []*browse.Message) (problem string, _ error) {
+	v, arrivals, ttlMs := b.View(), map[mq.QueueID]trash.Arrival{}, arguments.MessageTTL(o.Queue)
 	for _, m := range messages {
-		for _, id := range b.Router().DestinationsOfMove(v, vhost, &to, m.Content) {
-			arriving[id] = trash.Size{Messages: arriving[id].Messages + 1, BodyBytes: arriving[id].BodyBytes + int64(m.BodyBytes)}
+		for _, id := range b.Router().DestinationsOfMove(v, o.Queue.VHost, &to, m.Content) {
+			size := trash.Size{Messages: arrivals[id].Messages + 1, BodyBytes: arrivals[id].BodyBytes + int64(m.BodyBytes)}
+			arrivals[id] = trash.Arrival{Size: size, TTLMs: ttlMs}
 		}
 	}
-	return b.trash.FindOverflow(ctx, arriving)
+
+	if !o.Copy { // each message makes room for itself
+		delete(arrivals, o.Queue.ID)
+	}
+	return b.trash.FindProblem(ctx, arrivals)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"path"
 	"strconv"
 	"time"
@@ -33,6 +34,10 @@ type Backups interface {
 	RescueStream(ctx context.Context, target *meta.Queue, sourceID uint64, parts []stream.Part) (enqueued int, err error)
 	// Holds reports for each message whether it is still in its queue or stream.
 	Holds(ctx context.Context, messages []fork.Message) ([]bool, error)
+	// ListUndone lists some of the messages that an undo has brought back to a queue, from a seq on.
+	ListUndone(ctx context.Context, q *meta.Queue, from mq.Seq) (fork.UndonePage, error)
+	// FindRestoreProblem says which length limit would drop messages after RestoreMessages, or returns "".
+	FindRestoreProblem(ctx context.Context, target *meta.Queue, sourceID uint64, messages []mq.Stored) (string, error)
 }
 
 const (
@@ -179,6 +184,10 @@ func (s *Server) serveCompare(w http.ResponseWriter, r *http.Request, _ *operato
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitData, "the request is malformed: %v", err))
 		return
 	}
+	if question.Undone != nil {
+		s.serveUndone(w, r, question.Undone)
+		return
+	}
 	if len(messages) == 0 {
 		writeJSON(w, http.StatusOK, backup.Relate(s.source.Metadata.View(), &question))
 		return
@@ -192,12 +201,35 @@ func (s *Server) serveCompare(w http.ResponseWriter, r *http.Request, _ *operato
 	writeJSON(w, http.StatusOK, backup.Answer{Held: held})
 }
 
+func (s *Server) serveUndone(w http.ResponseWriter, r *http.Request, question *backup.UndoneQuestion) {
+	target := question.Queue.Find(s.source.Metadata.View())
+	if target == nil || target.Role != meta.ClientQueue || target.IsStream() {
+		writeJSON(w, http.StatusOK, backup.Answer{})
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
+	defer cancel()
+	page, err := s.source.Backups.ListUndone(ctx, target, question.FirstSeqIn(target))
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errComparisonTimeout
+	}
+	if err != nil {
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
+		return
+	}
+	writeJSON(w, http.StatusOK, backup.Answer{Undone: page})
+}
+
+var errComparisonTimeout = api.Refused(api.ExitUnavailable, "timed out comparing the backup with a queue")
+
 func (s *Server) compareMessages(ctx context.Context, messages []fork.Message) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
 	held, err := s.source.Backups.Holds(ctx, messages)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = api.Refused(api.ExitUnavailable, "timed out comparing the backup with a queue")
+		err = errComparisonTimeout
 	}
 	return held, err
 }
@@ -231,7 +263,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	p.ShiftExpiry(s.now().UnixMilli())
 	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
 	defer cancel()
-	result, err := s.restorePiece(ctx, p, target, r.URL.Query().Get(backup.RescueParameter) == "true")
+	result, err := s.restorePiece(ctx, p, target, r.URL.Query())
 	if err != nil {
 		s.log.Warn("failed to restore messages", "vhost", sourceQueue.VHost, "queue", sourceQueue.Name, "operator", o.Name, "err", err)
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -244,7 +276,8 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	writeJSON(w, http.StatusOK, result)
 }
 
-func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, isRescue bool) (r api.Restored, err error) {
+func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, query url.Values) (r api.Restored, err error) {
+	isRescue := query.Get(backup.RescueParameter) == "true"
 	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
 	switch isStream := p.Queue.Kind == backup.KindStream; {
 	case isStream && !target.IsStream():
@@ -259,7 +292,7 @@ func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target
 			r.Conflict = "it has messages that are not from this backup, a named publisher has queried its publishing ID, or it was recreated during the restore"
 		}
 	default:
-		return s.restoreMessages(ctx, p, target, source)
+		return s.restoreMessages(ctx, p, target, source, query.Get(backup.CheckParameter) == "true")
 	}
 	return r, err
 }

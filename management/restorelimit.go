@@ -1,7 +1,9 @@
 package management
 
 import (
+	"cmp"
 	"context"
+	"sort"
 	"time"
 
 	"warren/broker/topology/arguments"
@@ -16,9 +18,16 @@ import (
 const limitCountTimeout = 2 * time.Second
 
 // restoreMessages restores a piece into a queue, and counts what the queue's length limit removes meanwhile.
-func (s *Server) restoreMessages(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, source uint64) (r api.Restored, err error) {
+func (s *Server) restoreMessages(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, source uint64, checksLimit bool) (r api.Restored, err error) {
 	if !arguments.RulesOf(target).DropsHead() {
 		r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
+		return r, err
+	}
+
+	if checksLimit {
+		r.OverLimit, err = s.cutToLimit(ctx, p, target, source)
+	}
+	if err != nil || len(p.Messages) == 0 {
 		return r, err
 	}
 
@@ -42,6 +51,22 @@ func (s *Server) restoreMessages(ctx context.Context, p *backup.ParsedPiece, tar
 		r.Dropped = uint64(after - before)
 	}
 	return r, nil
+}
+
+// cutToLimit removes the last messages of a piece until a queue's length limit would drop none, and says why it has.
+func (s *Server) cutToLimit(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, source uint64) (problem string, err error) {
+	problem, err = s.source.Backups.FindRestoreProblem(ctx, target, source, p.Messages)
+	if problem == "" || err != nil {
+		return "", err
+	}
+
+	fitting := sort.Search(len(p.Messages), func(last int) bool {
+		found, searchErr := s.source.Backups.FindRestoreProblem(ctx, target, source, p.Messages[:last+1])
+		err = cmp.Or(err, searchErr)
+		return found != "" || err != nil
+	})
+	p.Messages = p.Messages[:fitting]
+	return problem, err
 }
 
 // countOverLength returns how many messages a queue's length limit has removed, or is about to.

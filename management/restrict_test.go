@@ -226,6 +226,9 @@ func TestManagementPortNamesNothingInMetricsWithoutALogin(t *testing.T) {
 			}
 		}
 
+		if w := b.request("GET", "/metrics", "", basicAuthHeader("nobody")...); w.Code != 200 || strings.Contains(w.Body.String(), "vhost=") {
+			t.Errorf("/metrics with a failed login = %d, want 200 and no vhost", w.Code)
+		}
 		if w := b.request("GET", "/metrics", "", basicAuthHeader("watch")...); !strings.Contains(w.Body.String(), `vhost="tenant"`) {
 			t.Errorf("/metrics with a login = %d, and lacks the link", w.Code)
 		}

@@ -51,21 +51,33 @@ func (s *Server) metricsAuth(managementPort bool) metricsAuthorizer {
 			restrictions := s.source.API.Restrictions()
 			allNeedLogin := restrictions.MetricsLogin || managementPort && restrictions.ManagementMetricsLogin
 			namesNeedLogin := allNeedLogin || managementPort && restrictions.MetricNamesLogin
-			isAnonymous := r.Header.Get("Authorization") == ""
+			hasOpenTotals := !allNeedLogin && totals != nil
 
 			switch {
 			case isPublic(r):
 				http.NotFound(w, r)
 			case !namesNeedLogin:
 				all.ServeHTTP(w, r)
-			case isAnonymous && !allNeedLogin && totals != nil:
+			case hasOpenTotals && !s.isMonitor(r):
 				totals.ServeHTTP(w, r)
-			case s.requireMonitor(w, r):
+			case hasOpenTotals || s.requireMonitor(w, r):
 				all.ServeHTTP(w, r)
 			}
 		}
 	}
 }
+
+// isMonitor is requireMonitor without a response.
+func (s *Server) isMonitor(r *http.Request) bool {
+	return r.Header.Get("Authorization") != "" && s.requireMonitor(unsentResponse{}, r)
+}
+
+// unsentResponse discards what is written to it.
+type unsentResponse struct{}
+
+func (unsentResponse) Header() http.Header         { return http.Header{} }
+func (unsentResponse) Write(b []byte) (int, error) { return len(b), nil }
+func (unsentResponse) WriteHeader(int)             {}
 
 // requireMonitor reports whether the sender of a request may see all metrics. If not, it writes the error
 // response.

@@ -36,7 +36,7 @@ side_section long migrate 'warren migrate between two Warren clusters, with cut 
 side_section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 side_section long chaos 'real nodes that are killed, frozen and restarted'
 side_section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
-side_section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
+side_section long deadletters 'a million dead letters wait for full queues, or have no destination, on nodes of 256 MiB'
 side_section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 side_section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 side_section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'

@@ -23,7 +23,7 @@ func (l *countingLive) Next(from mq.Seq) (mq.Seq, bool) {
 }
 
 func newAlternatingRanksQueue(n int) *Queue {
-	rankOf := func(seq mq.Seq) uint8 { return uint8(seq % 2) }
+	rankOf := func(seq mq.Seq) uint16 { return uint16(seq % 2) }
 	q := NewRanked(false, Ranks{N: 3, Default: 2, Of: rankOf})
 	for seq := range mq.Seq(n) {
 		q.Enqueued(seq+1, rankOf(seq+1))

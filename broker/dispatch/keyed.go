@@ -14,6 +14,7 @@ import (
 type keyed struct {
 	window     keyorder.Window
 	unexamined mq.Seq // all seqs before it are examined
+	ahead      *ahead // nil unless some seqs are examined before the others
 	// candidates holds every examined seq that is ready and does not wait. It may also hold seqs that are no
 	// longer ready, but none that waits, because a head stays a head.
 	candidates readyHeap
@@ -33,11 +34,37 @@ func NewKeyed() *Queue {
 func (q *Queue) Window() *keyorder.Window { return &q.keyed.window }
 
 // FirstUnexamined returns the seq that the caller must examine next.
-func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) { return live.Next(q.keyed.unexamined) }
+func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) {
+	k := q.keyed
+	if k.ahead != nil && k.unexamined == 1 {
+		if seq, ok := k.ahead.firstUnexamined(live); ok {
+			return seq, true
+		}
+	}
+
+	seq, ok := live.Next(k.unexamined)
+	for ok && k.ahead.has(seq) {
+		k.unexamined = seq + 1
+		seq, ok = live.Next(k.unexamined)
+	}
+	return seq, ok
+}
+
+func (k *keyed) markExamined(seq mq.Seq) {
+	if k.ahead.has(seq) {
+		k.ahead.unexamined = seq + 1
+	} else {
+		k.unexamined = seq + 1
+	}
+}
+
+func (k *keyed) isExamined(seq mq.Seq) bool {
+	return seq < k.unexamined || k.ahead.has(seq) && seq < k.ahead.unexamined
+}
 
 // AddKeyed records the key and size of the seq that FirstUnexamined returned.
 func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
-	q.keyed.unexamined = seq + 1
+	q.keyed.markExamined(seq)
 	isHead := q.keyed.window.Add(seq, key, bytes)
 	switch {
 	case !isHead:
@@ -62,7 +89,7 @@ func (q *Queue) WithholdsInherited() bool { return q.keyed != nil && q.keyed.wit
 
 // AddUnkeyed records that the seq that FirstUnexamined returned neither waits nor holds back other messages.
 func (q *Queue) AddUnkeyed(seq mq.Seq) {
-	q.keyed.unexamined = seq + 1
+	q.keyed.markExamined(seq)
 	q.keyed.candidates.main.push(seq)
 }
 
@@ -76,7 +103,7 @@ func (q *Queue) ReleaseKeys(first, last mq.Seq) {
 // examined, so that its key is unknown.
 func (q *Queue) PinKey(seq mq.Seq) (examined bool) {
 	q.keyed.window.SetPinned(seq, true)
-	return seq < q.keyed.unexamined
+	return q.keyed.isExamined(seq)
 }
 
 // UnpinKey releases the key of a seq that was passed to PinKey.
@@ -145,4 +172,4 @@ func (k *keyed) noteReady(seq mq.Seq) {
 }
 
 // isHead reports whether seq is examined, and waits for no other message.
-func (k *keyed) isHead(seq mq.Seq) bool { return seq < k.unexamined && !k.window.Waits(seq) }
+func (k *keyed) isHead(seq mq.Seq) bool { return k.isExamined(seq) && !k.window.Waits(seq) }

@@ -17,7 +17,7 @@ type model struct {
 	live               *liveSet
 	ranks              int // 1 for a queue without priorities
 	hadRanks           bool
-	rank               map[mq.Seq]uint8
+	rank               map[mq.Seq]uint16
 	inheritedHighWater mq.Seq
 	held               map[mq.Seq]*modelHeld
 	onHoldSeqs         map[mq.Seq]bool // as reported by OnHold
@@ -51,7 +51,7 @@ const modelDefaultRank = 2
 
 func newModel(singleActive bool, ranks int) *model {
 	m := &model{
-		singleActive: singleActive, live: newLiveSet(0), ranks: ranks, hadRanks: ranks > 1, rank: map[mq.Seq]uint8{},
+		singleActive: singleActive, live: newLiveSet(0), ranks: ranks, hadRanks: ranks > 1, rank: map[mq.Seq]uint16{},
 		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handedOut: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
 		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, timeouts: map[Key]uint32{},
 	}
@@ -78,7 +78,7 @@ func (m *model) newQueue() *Queue {
 	if m.ranks == 1 {
 		return New(m.singleActive)
 	}
-	q := NewRanked(m.singleActive, Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
+	q := NewRanked(m.singleActive, Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint16 { return m.rank[seq] }})
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
 		if !m.live.removed[seq] {
 			q.Enqueued(seq, m.rank[seq])
@@ -98,9 +98,9 @@ func (m *model) rerank(t *rapid.T) {
 	}
 
 	rank := rapid.SampledFrom([]int{modelDefaultRank, modelDefaultRank, 0, m.ranks - 1})
-	m.q.Rerank(Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }}, func() {
+	m.q.Rerank(Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint16 { return m.rank[seq] }}, func() {
 		for seq := mq.Seq(1); seq <= m.live.last; seq++ {
-			m.rank[seq] = uint8(rank.Draw(t, "rank"))
+			m.rank[seq] = uint16(rank.Draw(t, "rank"))
 			if !m.live.removed[seq] {
 				m.q.Enqueued(seq, m.rank[seq])
 			}

@@ -46,7 +46,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				for range rapid.IntRange(1, 30).Draw(t, "n") {
 					m.live.last++
 					if m.ranks > 1 {
-						m.rank[m.live.last] = uint8(rank.Draw(t, "rank"))
+						m.rank[m.live.last] = uint16(rank.Draw(t, "rank"))
 						m.q.Enqueued(m.live.last, m.rank[m.live.last])
 					}
 				}

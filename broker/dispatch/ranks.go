@@ -14,14 +14,14 @@ import (
 // is ready. Otherwise the cursor and one heap suffice, as in a queue without priorities.
 
 // RanksMax is the maximum number of ranks.
-const RanksMax = 256
+const RanksMax = 512
 
 // Ranks describes the ranks of a priority queue.
 type Ranks struct {
-	N       int   // ranks are 0..N-1; at most RanksMax
-	Default uint8 // the rank that most messages are expected to have
+	N       int    // ranks are 0..N-1; at most RanksMax
+	Default uint16 // the rank that most messages are expected to have
 	// Of returns the rank of a live seq. It is called for requeued messages.
-	Of func(mq.Seq) uint8
+	Of func(mq.Seq) uint16
 }
 
 // NewRanked is like New, for a priority queue. The caller must report messages with Enqueued.
@@ -37,12 +37,12 @@ func (q *Queue) setRanks(r Ranks) {
 
 // ranks sorts the ready messages of a priority queue by rank.
 type ranks struct {
-	defaultRank uint8
+	defaultRank uint16
 	count       int
-	rankOf      func(mq.Seq) uint8
+	rankOf      func(mq.Seq) uint16
 	lastSeq     mq.Seq // last seq passed to Enqueued
 	sorted      bool
-	lastRank    uint8                 // rank of the seq most recently added to a span
+	lastRank    uint16                // rank of the seq most recently added to a span
 	nonEmpty    [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
 	byRank      []rank                // count entries, allocated when the queue is first sorted
 
@@ -63,7 +63,7 @@ func (r *ranks) wasSorted() bool { return r != nil && r.byRank != nil }
 
 // Enqueued records a new seq. Calls must be in ascending order; a known seq is ignored. Seqs of the default
 // rank may be omitted until the first seq of another rank; after that every live seq must be reported.
-func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
+func (q *Queue) Enqueued(seq mq.Seq, rank uint16) {
 	r := q.ranks
 	if r == nil || seq <= r.lastSeq {
 		return
@@ -95,7 +95,7 @@ func (r *ranks) startSorting(cursor, last mq.Seq) {
 
 // addFresh adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs
 // in between are removed or also of that rank.
-func (r *ranks) addFresh(rank uint8, first, last mq.Seq) {
+func (r *ranks) addFresh(rank uint16, first, last mq.Seq) {
 	fresh := &r.byRank[rank].fresh
 	if x := fresh.last(); x != nil && r.lastRank == rank {
 		x.last = last
@@ -106,7 +106,7 @@ func (r *ranks) addFresh(rank uint8, first, last mq.Seq) {
 	r.markNonEmpty(rank)
 }
 
-func (r *ranks) markNonEmpty(rank uint8) { r.nonEmpty[rank/64] |= 1 << (rank % 64) }
+func (r *ranks) markNonEmpty(rank uint16) { r.nonEmpty[rank/64] |= 1 << (rank % 64) }
 
 func (r *ranks) nextNonEmpty(from int) (rank int, ok bool) {
 	for w := from / 64; w < len(r.nonEmpty); w++ {

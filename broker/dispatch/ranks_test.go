@@ -16,19 +16,19 @@ import (
 type rankedQueue struct {
 	*Queue
 	live *liveSet
-	rank []uint8 // by seq
+	rank []uint16 // by seq
 }
 
 // newRanked returns a queue with messages of the given ranks, starting at seq 1. It has ten ranks; 5 is the
 // default.
-func newRanked(ranks ...uint8) *rankedQueue {
-	r := &rankedQueue{live: newLiveSet(0), rank: []uint8{0}}
-	r.Queue = NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
+func newRanked(ranks ...uint16) *rankedQueue {
+	r := &rankedQueue{live: newLiveSet(0), rank: []uint16{0}}
+	r.Queue = NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint16 { return r.rank[seq] }})
 	r.publish(ranks...)
 	return r
 }
 
-func (r *rankedQueue) publish(ranks ...uint8) {
+func (r *rankedQueue) publish(ranks ...uint16) {
 	for _, rank := range ranks {
 		r.live.last++
 		r.rank = append(r.rank, rank)
@@ -39,14 +39,14 @@ func (r *rankedQueue) publish(ranks ...uint8) {
 func TestOrderByRankThenSeq(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		ranks []uint8
+		ranks []uint16
 		want  []mq.Seq
 	}{
-		{"default rank only", []uint8{5, 5, 5}, []mq.Seq{1, 2, 3}},
-		{"no default rank", []uint8{9, 0, 9, 0}, []mq.Seq{2, 4, 1, 3}},
-		{"one high-priority message", []uint8{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
-		{"one low-priority message", []uint8{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
-		{"all mixed", []uint8{3, 5, 2, 5, 2, 9}, []mq.Seq{3, 5, 1, 2, 4, 6}},
+		{"default rank only", []uint16{5, 5, 5}, []mq.Seq{1, 2, 3}},
+		{"no default rank", []uint16{9, 0, 9, 0}, []mq.Seq{2, 4, 1, 3}},
+		{"one high-priority message", []uint16{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
+		{"one low-priority message", []uint16{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
+		{"all mixed", []uint16{3, 5, 2, 5, 2, 9}, []mq.Seq{3, 5, 1, 2, 4, 6}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRanked(c.ranks...)
@@ -187,7 +187,7 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 	r := newRanked()
 	const n = 30_000
 	for i := range n {
-		r.publish(uint8(i % 3))
+		r.publish(uint16(i % 3))
 	}
 	capacity := 0
 	for i := range r.ranks.byRank {
@@ -202,20 +202,20 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 
 func TestDefaultRankAllocatesNoRanks(t *testing.T) {
 	r := newRanked()
-	r.publish(slices.Repeat([]uint8{5}, 1000)...)
+	r.publish(slices.Repeat([]uint16{5}, 1000)...)
 	if r.ranks.byRank != nil {
 		t.Error("ranks allocated for default-rank messages")
 	}
 }
 
 func TestRankedNextDoesNotAllocate(t *testing.T) {
-	q := NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return uint8(seq % 10) }})
+	q := NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint16 { return uint16(seq % 10) }})
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 10})
 	live := &liveRange{}
 	step := func() {
 		for range 10 {
 			live.last++
-			q.Enqueued(live.last, uint8(live.last%10))
+			q.Enqueued(live.last, uint16(live.last%10))
 		}
 		for range 10 {
 			seq, k, _, _, ok := q.Next(live, noLimit)
@@ -236,7 +236,7 @@ func TestRankedNextDoesNotAllocate(t *testing.T) {
 
 func TestRankedNoLossOrDuplicate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := newRanked(rapid.SliceOfN(rapid.Uint8Range(0, 9), 0, 100).Draw(t, "ranks")...)
+		r := newRanked(rapid.SliceOfN(rapid.Uint16Range(0, 9), 0, 100).Draw(t, "ranks")...)
 		limit := mq.Seq(rapid.IntRange(0, 120).Draw(t, "limit"))
 		consumed := map[mq.Seq]int{}
 		for i := range rapid.IntRange(1, 3).Draw(t, "consumers") {
@@ -252,7 +252,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 					r.live.settle(r.Queue, d.seq)
 				}
 			}
-			r.publish(rapid.SliceOfN(rapid.Uint8Range(0, 9), 0, 20).Draw(t, "more")...)
+			r.publish(rapid.SliceOfN(rapid.Uint16Range(0, 9), 0, 20).Draw(t, "more")...)
 		}
 		r.DropIncarnation(1)
 		attach(t, r.Queue, Consumer{Key: key(2, 1)})
@@ -274,13 +274,13 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 }
 
 func BenchmarkRanked(b *testing.B) {
-	q := NewRanked(false, Ranks{N: 32, Default: 27, Of: func(mq.Seq) uint8 { return 27 }})
+	q := NewRanked(false, Ranks{N: 32, Default: 27, Of: func(mq.Seq) uint16 { return 27 }})
 	_ = q.Attach(Consumer{Key: key(1, 1)})
 	k, i := key(1, 1), mq.Seq(0)
 	b.ReportAllocs()
 	for b.Loop() {
 		i++
-		q.Enqueued(i, uint8(i%4))
+		q.Enqueued(i, uint16(i%4))
 		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
 			b.Fatal("no delivery")
 		}

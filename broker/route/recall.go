@@ -37,6 +37,11 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 		m.Content = format.WithHeader(m.Content, ReplayedHeader, x.Queue)
 	}
 
+	takesUndoneFirst := q.Role == meta.ClientQueue && !q.IsStream() && v.Level() >= meta.LevelUndoneFirst
+	if x.Why == address.Undone && takesUndoneFirst {
+		m.Flags |= queue.Undone
+	}
+
 	target := Target{Group: q.Group, ttlMs: -1, Queues: []mq.QueueID{q.ID}}
 	if q.Role == meta.RoleDelayed { // the stored expiry is the due time
 		target.KeepMs = max(1, x.ExpiryMs-m.NowMs)

@@ -12,7 +12,7 @@ type sizes struct{ featureBase }
 // BodySense returns the index options that record what leaders need to know about messages on disk: the body
 // size and whether the message has a priority.
 func BodySense() segment.IndexOptions {
-	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority}
+	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority | queue.Undone}
 }
 
 // bodySize32 returns the size that counts against a byte limit: the body without the properties.

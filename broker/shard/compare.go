@@ -53,7 +53,7 @@ func (s *Replica) Holds(ctx context.Context, messages []fork.Message) ([]bool, e
 	for _, i := range unstamped {
 		seq := uint64(messages[i].Seq)
 		if read == nil || !read.Has(seq) {
-			read, err = s.loadChunk(messages[i].Queue, seq)
+			read, err = s.loadChunk(segment.AllMessages, messages[i].Queue, seq)
 		}
 		if err != nil {
 			return nil, err
@@ -88,10 +88,10 @@ func (s *Replica) compareStamps(messages []fork.Message) (held []bool, unstamped
 	return held, unstamped, nil
 }
 
-// loadChunk reads the chunk with the first live message from seq on. It returns nil if there is none.
-func (s *Replica) loadChunk(id mq.QueueID, seq uint64) (*segment.UncachedRead, error) {
+// loadChunk reads the chunk with the first message of a class from seq on. It returns nil if there is none.
+func (s *Replica) loadChunk(class segment.Class, id mq.QueueID, seq uint64) (*segment.UncachedRead, error) {
 	s.mu.Lock()
-	read, _, ok := s.bodies.UncachedRead(uint64(id), seq, false)
+	read, _, ok := s.bodies.UncachedReadOf(class, uint64(id), seq, false)
 	s.mu.Unlock()
 	if !ok {
 		return nil, nil

@@ -120,7 +120,7 @@ func (dv *deliveries) deliveryMarks(q *leaderQueue, seq mq.Seq, redelivered bool
 
 // rankOf returns the rank of a message. A queue with an epoch ignores priorities, because unfinished deliveries
 // must be resumed first.
-func (q *leaderQueue) rankOf(flags, priority uint8) uint8 {
+func (q *leaderQueue) rankOf(flags, priority uint8) uint16 {
 	if q.epoch.number != 0 {
 		flags, priority = 0, 0
 	}

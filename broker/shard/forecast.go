@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"math"
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -101,9 +100,9 @@ func countExhausted(st *queue.Queue, deliveryLimit int64) (n int64) {
 
 // countOverBytes calls done with the number of messages that dropHead would remove for a limit in bytes.
 func (ll *lengthLimits) countOverBytes(rec *meta.Queue, maxBytes int64, done func(n int64)) {
-	var sizesByRank [math.MaxUint8 + 1][]uint32
 	priorities, q := arguments.RulesOf(rec).Priorities, ll.l.queues[rec.ID]
-	excessBytes := -maxBytes
+	priorities.UndoneFirst = arguments.GroupHeader(rec.Args) == ""
+	sizesByRank, excessBytes := make([][]uint32, priorities.Ranks()), -maxBytes
 	visit := func(seq uint64, r segment.Record) {
 		if q != nil && q.dispatcher.IsHeld(mq.Seq(seq)) {
 			return

@@ -116,7 +116,7 @@ func (hs *handovers) Flush() {
 		hs.l.exits.proposeRemovals(id, all)
 	}
 	clear(hs.removals)
-	hs.l.recalls.cancelFailed()
+	hs.l.recalls.abandonUndelivered()
 	hs.l.dispatch()
 }
 

@@ -156,7 +156,12 @@ func (k *queueKeeping) trashingOf(seq mq.Seq, why address.Reason) *queue.Trashin
 // startKeepingAcks precedes every acknowledgement that this leader proposes for a queue with keep-acknowledged, because
 // a queue gets its rules before its settlements are admitted. Only current metadata stop the keeping; see trashexpiry.go.
 func (kp *keeping) startKeepingAcks(q *leaderQueue) {
-	if st := kp.state.Queue(q.id); st != nil && st.KeepsAcks() || q.keeping.proposesAcks {
+	wanted := queue.KeepAcks
+	if kp.host.View().Level() >= meta.LevelExactAcks {
+		wanted = queue.KeepAcksExactly
+	}
+
+	if st := kp.state.Queue(q.id); st != nil && st.AckKeeping() >= wanted || q.keeping.proposesAcks {
 		return
 	}
 	if kp.l.relocations.isAway(q.id) {
@@ -164,7 +169,7 @@ func (kp *keeping) startKeepingAcks(q *leaderQueue) {
 	}
 
 	q.keeping.proposesAcks = true
-	kp.l.proposer.Add(proposer.Part{Ops: queue.AppendKeepAcks(nil, q.id, true), Own: true, Idle: true, Applied: func() {
+	kp.l.proposer.Add(proposer.Part{Ops: queue.AppendKeepAcks(nil, q.id, wanted), Own: true, Idle: true, Applied: func() {
 		q.keeping.proposesAcks = false
 	}})
 }

@@ -18,6 +18,7 @@ type leaderQueue struct {
 	stats               mq.MessageStats // counted while this node has led the queue
 	lastPurgeToken      uint64
 	dirty               bool
+	undone              queueUndone
 	checksDeliveryLimit bool // the next dispatch compares earlier failures with the delivery limit
 	deleting            bool // a deletion is in progress, so the queue accepts no consumer, get or declare
 	awaitsView          bool // rec may predate a pause or a change; see pauses.catchUp
@@ -68,7 +69,10 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		return q
 	}
 	q := &leaderQueue{id: rec.ID, rec: rec, rules: arguments.RulesOf(rec)}
-	q.ranking = q.rules.Priorities
+	if l.hasUndone(rec.ID) {
+		q.undone.note()
+	}
+	q.ranking = q.wantedRanking()
 	q.dispatcher = l.newDispatcher(q)
 	q.dispatcher.Tune(&l.limits)
 	l.sizes.trackSizes(q)
@@ -152,7 +156,7 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 	}
 	expiryMs, expiryKnown := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
 	// A priority queue has one head per priority, not only the lowest seq.
-	hasSeveralHeads := l.prioritizedQueues[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
+	hasSeveralHeads := l.prioritizedQueues[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0 || l.hasUndone(rec.ID)
 	if !expiryKnown || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
 		l.markDirty(l.ensureQueue(rec))
 	}

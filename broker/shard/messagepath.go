@@ -240,7 +240,10 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 		q.expiry.mayExpire = true
 		l.expiries.startTTL(q, m, commit)
 	}
-	if q.ranking.Max > 0 {
+	if m.Flags&queue.Undone != 0 {
+		q.undone.note()
+	}
+	if q.ranking.Ranks() > 1 {
 		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))
 		l.deliveries.noteRankedArrival(q)
 	}
@@ -331,7 +334,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 		l.policies.commitExits(q)
 		return // dispatched again when the View has caught up
 	}
-	if q.ranking != q.rules.Priorities {
+	if q.ranking != q.wantedRanking() {
 		l.rerank(q, st)
 	}
 	if !l.highWaters.ensureOwnRanks(q, st) {
@@ -359,11 +362,14 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	l.heldLimits.update(q, st)
 	l.expiries.restartClockForNewClients(q)
 	holdersKnown := l.keyHolders.areKnown(q)
+	if q.awaitsExamination() && holdersKnown {
+		l.keyOrders.examineUndoneFirst(q)
+	}
 
 	// Deliver.
 	exhausted := false
 	switch {
-	case l.policies.awaitsRules(q):
+	case l.policies.awaitsRules(q), q.awaitsExamination():
 	case l.deliveries.consumersGoFirst(q):
 		exhausted = l.deliveries.deliverReady(q, st, now)
 		l.deliveries.respondToGets(q, st)

@@ -13,8 +13,9 @@ import (
 const (
 	// Messages that are being erased anyway count before all others. Those that a replay has yet to send go last.
 	ageOfErased, ageOfReplayed = 0, math.MaxInt64
-	// Recurring sets have ages below this, so they push out no other entry. The largest goes first.
-	recurringAgeMax = 1 << 30
+	// Large recurring sets have ages below recurringAgeMax, so they push out no other entry. The largest goes first. A small
+	// one would free little, and has its age like any other set.
+	recurringAgeMax, largeRecurringBytes = 1 << 30, 16 << 20
 	// A queue has thousands of sets of acknowledged messages. They are joined into portions of this part of a request.
 	ackedPortionDivisor = 64
 )
@@ -70,7 +71,7 @@ type keptCursor struct {
 
 func (c *keptCursor) removedMs() int64 {
 	if c.age != ageOfErased && c.set != nil && c.set.Cause.Recurs() {
-		return c.set.AtMs
+		return c.set.SinceMs
 	}
 	return c.age
 }
@@ -87,9 +88,10 @@ func (c *core) appendKeptCursors(cursors keptCursors, v *meta.View, q *queue.Que
 		switch {
 		case isDeleted && deletion == nil, isOfDeletion && isDeleted && deletion.Ended:
 			cursors = append(cursors, &keptCursor{queue: q, age: ageOfErased, set: set})
-		case q.IsUndoing(set.Entry):
-		case set.Cause.Recurs():
+		case set.Cause.Recurs() && set.Weight() >= largeRecurringBytes:
 			cursors = append(cursors, &keptCursor{queue: q, age: max(1, recurringAgeMax-int64(set.Weight()>>10)), set: set})
+		case set.Weight() == 0: // an undo has taken all its messages
+		case q.IsUndoing(set.Entry) && !set.Cause.Recurs():
 		case !isOfDeletion:
 			cursors = append(cursors, &keptCursor{queue: q, age: set.AtMs, set: set})
 		case isDeleted && !v.IsUndoing(deletion): // all its queues go together
@@ -116,7 +118,7 @@ func (c *core) takePortion(from *keptCursor, ackedBytes int64) trash.Portion {
 	p := trash.Portion{Queue: q.ID(), Group: c.group, Age: from.age}
 	if from.set != nil {
 		p.Selection.Entry, p.Cause = from.set.Entry, from.set.Cause
-		p.Size = c.measureKept(q.ID(), q.TrashedSeqs(from.set.Entry))
+		p.Size = c.measureKept(q.ID(), from.set.IdleSeqs())
 		return p
 	}
 

@@ -15,7 +15,7 @@ func (l *leader) newDispatcher(q *leaderQueue) *dispatch.Queue {
 		l.keyOrders.add(q)
 		return dispatch.NewKeyed()
 	}
-	if q.ranking.Max == 0 {
+	if q.ranking.Ranks() == 1 {
 		return dispatch.New(arguments.SingleActive(q.rec))
 	}
 	return dispatch.NewRanked(arguments.SingleActive(q.rec), l.ranksOf(q))
@@ -23,15 +23,15 @@ func (l *leader) newDispatcher(q *leaderQueue) *dispatch.Queue {
 
 // ranksOf describes q.ranking to the dispatcher.
 func (l *leader) ranksOf(q *leaderQueue) dispatch.Ranks {
-	if q.ranking.Max == 0 {
+	if q.ranking.Ranks() == 1 {
 		return dispatch.Ranks{}
 	}
 
 	defaultRank := q.ranking.Rank(0, 0)
 	return dispatch.Ranks{
-		N:       int(q.ranking.Max) + 1,
+		N:       q.ranking.Ranks(),
 		Default: defaultRank,
-		Of: func(seq mq.Seq) uint8 {
+		Of: func(seq mq.Seq) uint16 {
 			if flags, priority, ok := l.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
 				return q.rankOf(flags, priority)
 			}
@@ -40,24 +40,37 @@ func (l *leader) ranksOf(q *leaderQueue) dispatch.Ranks {
 	}
 }
 
-// rankAll reports the rank of every message to a dispatcher that knows none. It skips the scan if no message has had a
-// priority.
+// rankAll reports the rank of every message to a dispatcher that knows none. It skips the messages that certainly have
+// the default rank.
 func (l *leader) rankAll(q *leaderQueue, st *queue.Queue) {
-	if q.ranking.Max == 0 {
+	if q.ranking.Ranks() == 1 {
 		return
 	}
-	if l.prioritizedQueues[q.id] {
-		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			flags, priority, _ := l.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
-			q.dispatcher.Enqueued(seq, q.rankOf(flags, priority))
-		}
+
+	seq, ok := st.Next(1)
+	if q.ranking.Max == 0 || !l.prioritizedQueues[q.id] {
+		seq, ok = l.nextUndone(q.id, 1)
+	}
+	if ok {
+		q.dispatcher.Enqueued(seq-1, q.ranking.Rank(0, 0))
+	}
+	for ; ok; seq, ok = st.Next(seq + 1) {
+		flags, priority, _ := l.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
+		q.dispatcher.Enqueued(seq, q.rankOf(flags, priority))
 	}
 	q.dispatcher.Enqueued(st.Last(), q.ranking.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
-// rerank sorts a queue by the priorities of its rules. That takes as long as it does for a new leader.
+// wantedRanking returns the priorities of a queue's rules. A keyed queue has no ranks, also for undone messages.
+func (q *leaderQueue) wantedRanking() arguments.Priorities {
+	ranking := q.rules.Priorities
+	ranking.UndoneFirst = q.undone.hasHadAny && q.rules.GroupHeader == ""
+	return ranking
+}
+
+// rerank sorts a queue by its wantedRanking. That takes as long as it does for a new leader.
 func (l *leader) rerank(q *leaderQueue, st *queue.Queue) {
-	q.ranking = q.rules.Priorities
+	q.ranking = q.wantedRanking()
 	q.dispatcher.Rerank(l.ranksOf(q), func() { l.rankAll(q, st) })
 	q.marks.leveling = levelingWanted
 }

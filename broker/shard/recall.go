@@ -2,11 +2,13 @@ package shard
 
 import (
 	"fmt"
+	"math"
 
 	"warren/broker/route/address"
 	"warren/broker/shard/handover"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/storage/segment"
 )
 
 // recalls sends the messages of undos and replays. The state lists them in a recall queue (fsm/queue/recall.go), so any
@@ -18,10 +20,11 @@ type recalls struct {
 
 // recallProgress is what this leader has done for the recall of one queue.
 type recallProgress struct {
-	to          *address.Address
-	next        mq.Seq // the first message whose handover may not have begun
-	proposing   bool   // one proposal at a time keeps the handovers in the order of their messages
-	undelivered int    // the handovers that have ended without a destination
+	to           *address.Address
+	next         mq.Seq // the first message whose handover may not have begun
+	isPastUndone bool   // next is in the second of two passes; see selectHandovers
+	proposing    bool   // one proposal at a time keeps the handovers in the order of their messages
+	abandoning   []byte // the operations for the handovers that have ended without a destination, and are not proposed yet
 }
 
 // appendRecall appends the start of a recall from a queue with a vhost and a name.
@@ -64,8 +67,12 @@ func (rc *recalls) advance(id mq.QueueID) {
 	p := rc.ensureProgress(id)
 	switch {
 	case p.proposing:
+	case len(p.abandoning) > 0:
+		rc.l.proposer.Propose(p.abandoning)
+		p.abandoning = nil
+		rc.advanceAfterCommit(id, p)
 	case rc.beginHandovers(id, hidden, p):
-	case p.undelivered > 0 && p.undelivered >= hidden.HandoverCount(): // so no message that has arrived returns to the trash
+	case hidden.HandoverCount() == 0: // only messages without a destination are left, and none that has arrived
 		rc.l.proposer.Propose(queue.AppendCancelRecall(nil, id, p.to.Recall))
 		rc.advanceAfterCommit(id, p)
 	}
@@ -81,7 +88,7 @@ func (rc *recalls) ensureProgress(id mq.QueueID) *recallProgress {
 	if err != nil { // only leaders write addresses
 		panic(fmt.Sprintf("group %d: the address of a recall cannot be read: %v", rc.group, err))
 	}
-	rc.byQueue[id] = &recallProgress{to: to}
+	rc.byQueue[id] = &recallProgress{to: to, isPastUndone: recall.IsReplay}
 	return rc.byQueue[id]
 }
 
@@ -93,12 +100,10 @@ func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallP
 		return false
 	}
 
-	var seqs []mq.Seq
-	for seq, ok := hidden.Next(p.next); ok && len(seqs) < room; seq, ok = hidden.Next(p.next) {
-		p.next = seq + 1
-		if _, hasBegun := hidden.Handover(seq); !hasBegun { // otherwise the Sender has inherited it
-			seqs = append(seqs, seq)
-		}
+	seqs := rc.selectHandovers(hidden, p, room)
+	if len(seqs) == 0 && !p.isPastUndone {
+		p.next, p.isPastUndone = 0, true
+		seqs = rc.selectHandovers(hidden, p, room)
 	}
 
 	if len(seqs) > 0 {
@@ -106,6 +111,26 @@ func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallP
 		rc.advanceAfterCommit(id, p)
 	}
 	return len(seqs) > 0
+}
+
+// selectHandovers returns the next messages of the current pass. An undo first sends those that an earlier undo had
+// brought back, because they preceded the others in their queue.
+func (rc *recalls) selectHandovers(hidden *queue.Queue, p *recallProgress, limit int) (seqs []mq.Seq) {
+	next := hidden.Next
+	if !p.isPastUndone {
+		next = func(from mq.Seq) (mq.Seq, bool) {
+			seq, ok := rc.bodies.NextFlagged(segment.KeptMessages, uint64(hidden.ID().Source()), uint64(from), queue.Undone)
+			return mq.Seq(seq), ok
+		}
+	}
+
+	for seq, ok := next(p.next); ok && len(seqs) < limit; seq, ok = next(p.next) {
+		p.next = seq + 1
+		if _, hasBegun := hidden.Handover(seq); hidden.Live(seq) && !hasBegun { // the Sender has inherited those that have begun
+			seqs = append(seqs, seq)
+		}
+	}
+	return seqs
 }
 
 func (rc *recalls) advanceAfterCommit(id mq.QueueID, p *recallProgress) {
@@ -116,17 +141,24 @@ func (rc *recalls) advanceAfterCommit(id mq.QueueID, p *recallProgress) {
 	})
 }
 
-// noteUndelivered handles a handover that has no destination. Its message stays kept.
+// noteUndelivered handles a handover that has no destination. Its message stays kept. The later messages are still tried if
+// they are routed, because they may have other destinations.
 func (rc *recalls) noteUndelivered(x *handover.Transfer) {
-	if p := rc.byQueue[x.Source.Source()]; p != nil && p.to.Recall == x.Recall {
-		p.undelivered++
+	p := rc.byQueue[x.Source.Source()]
+	if p == nil || p.to.Recall != x.Recall {
+		return
+	}
+
+	p.abandoning = queue.AppendHandover(p.abandoning, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket})
+	if p.to.Into != 0 {
+		p.next, p.isPastUndone = math.MaxUint64, true
 	}
 }
 
-// cancelFailed follows a series of noteUndelivered calls.
-func (rc *recalls) cancelFailed() {
+// abandonUndelivered follows a series of noteUndelivered calls.
+func (rc *recalls) abandonUndelivered() {
 	for id, p := range rc.byQueue {
-		if p.undelivered > 0 {
+		if len(p.abandoning) > 0 {
 			rc.advance(id)
 		}
 	}

@@ -58,7 +58,7 @@ func (c *core) listExpired(v *meta.View) (ops []byte) {
 
 func appendAcksExpiry(ops []byte, q *queue.Queue, keepMs, nowMs int64) []byte {
 	if keepMs == 0 {
-		return queue.AppendKeepAcks(ops, q.ID(), false)
+		return queue.AppendKeepAcks(ops, q.ID(), queue.DiscardAcks)
 	}
 
 	// A replay in progress gets as much time again to send its messages.

@@ -30,7 +30,7 @@ func (tr *trashRequests) serveInspect(a peer.Request, id mq.QueueID, r *trash.Re
 	seqs := st.TrashedSeqs(r.Selection.Entry)
 	if r.Selection.IsAcked {
 		seqs = st.AckedSeqs(r.Selection.Period)
-		if sets := st.AckedSets(r.Selection.Period); len(sets) > 0 {
+		if sets := st.AckedWithin(r.Selection.Period); len(sets) > 0 {
 			report.Period = queue.Period{FromMs: sets[0].FromMs, ToMs: sets[len(sets)-1].ToMs}
 		}
 	}

@@ -51,6 +51,10 @@ func (c *core) appendSets(sets []trash.Set, v *meta.View, q *queue.Queue, entry 
 		return sets
 	}
 
+	if v.KeepsGivenUp() && q.HasHandovers() { // what they give up needs the record of the deletion
+		sets = append(sets, trash.Set{Queue: q.ID(), Group: c.group, Trashing: queue.Trashing{Entry: trash.PendingEntry}})
+	}
+
 	deleted := trash.Set{Queue: q.ID(), Group: c.group}
 	if set := q.TrashedSet(queue.DeletionEntry); set != nil {
 		deleted = c.describeSet(q, set)

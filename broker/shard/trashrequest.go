@@ -96,6 +96,10 @@ func (tr *trashRequests) serveTake(a peer.Request, id mq.QueueID, r *trash.Reque
 	for _, seq := range r.Taking.Seqs {
 		removals = addRemoval(removals, seq, r.Taking.Reason, trashing)
 	}
+
+	if q := tr.l.queues[id]; q != nil && r.Taking.Reason == mq.Acknowledged {
+		q.stats.Ack += uint64(len(r.Taking.Seqs))
+	}
 	tr.commitAndReport(a, id, tr.l.exits.appendRemovals(nil, id, removals))
 }
 
@@ -123,6 +127,11 @@ func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Requ
 	}
 	tr.erasing[key] = true
 	erased := tr.measureErasure(tr.state.Queue(id), r)
+	set := tr.state.Queue(id).TrashedSet(key.entry)
+	recurs := set != nil && set.Cause.Recurs()
+	if recurs && r.SparesUndo {
+		erased = tr.measureKept(id, set.IdleSeqs())
+	}
 
 	ops := queue.AppendErase(nil, id, r.Selection.Entry, !r.SparesUndo)
 	if r.Selection.IsAcked {
@@ -137,7 +146,7 @@ func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Requ
 		}
 
 		report := tr.reportOn(id)
-		if isSpared := st != nil && !key.isAcked && st.TrashedSet(key.entry) != nil; !isSpared {
+		if isSpared := st != nil && !key.isAcked && !recurs && st.TrashedSet(key.entry) != nil; !isSpared {
 			report.Selected = erased
 		}
 		a.OK(report.AppendTo(nil))

@@ -18,9 +18,12 @@ const LevelNewest = 30
 
 // The levels from which a feature may be used.
 const (
-	levelOwnPolicyKeys = 30 // Warren's own policy keys neither displace others nor are displaced
-	levelGivenUp       = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
-	levelUsedNames     = 30 // the names of deleted users are recorded; an older standby could not copy that
+	levelOwnPolicyKeys  = 30 // Warren's own policy keys neither displace others nor are displaced
+	levelGivenUp        = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
+	levelUsedNames      = 30 // the names of deleted users are recorded; an older standby could not copy that
+	LevelUndoneFirst    = 30 // messages have the flag queue.Undone
+	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements
+	LevelCheckedRestore = 30 // leaders tell a restore what their queues have
 )
 
 // LevelOldest is the level of the last release, and the lowest at which this build serves.

@@ -46,7 +46,7 @@ const (
 	partTrash          = 0x57 // uvarint queue | Trashing
 	partTrashQueue     = 0x58 // uvarint queue | uvarint delivered
 	partErase          = 0x59 // uvarint queue | uvarint entry | bool stops an undo
-	partKeepAcks       = 0x5A // uvarint queue | bool keeps
+	partKeepAcks       = 0x5A // uvarint queue | uvarint AckKeeping
 	partEraseAcks      = 0x5B // uvarint queue | uvarint time
 	partRecall         = 0x5C // uvarint queue | Recall
 	partCancelRecall   = 0x5D // uvarint queue | uvarint ID

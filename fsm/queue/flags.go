@@ -27,8 +27,12 @@ const WaitsInLine uint8 = 32
 const FromFormerPrimary uint8 = 64
 
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
-// and is never set on a stored message.
+// and is never set on a stored message of a stream.
 const StreamCommand uint8 = 128
+
+// Undone flags a message that an undo has brought back. It is delivered before the others of its priority or its key.
+// Only the leader's in-memory state uses it. It shares the last free bit, because no message of a stream has it.
+const Undone uint8 = 128
 
 // HasPriority reports whether a stored message has an explicit priority.
 func HasPriority(flags, priority uint8) bool { return flags&ExplicitPriority != 0 || priority != 0 }

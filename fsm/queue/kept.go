@@ -17,8 +17,8 @@ import (
 type kept struct {
 	trash []TrashedSet // oldest first
 
-	keepsAcks bool
-	acks      timedSets
+	ackKeeping AckKeeping
+	acks       timedSets
 
 	recall      *Recall // the latest, or nil
 	recallQueue *Queue  // nil unless the recall is in progress
@@ -47,7 +47,7 @@ func (s *State) ensureKept(q *Queue) *kept {
 // releaseKeptIfEmpty lets the queue return to the snapshot versions and the cost of one that keeps nothing.
 func (q *Queue) releaseKeptIfEmpty() {
 	k := q.keptState()
-	if k != nil && !k.keepsAcks && len(k.trash)+len(k.acks.sets) == 0 && k.recallQueue == nil {
+	if k != nil && k.ackKeeping == DiscardAcks && len(k.trash)+len(k.acks.sets) == 0 && k.recallQueue == nil {
 		q.extra.kept = nil
 	}
 }
@@ -102,7 +102,7 @@ func (s *State) applyKeptPart(opcode byte, payload []byte, isOwnTerm bool, fx *E
 	case partTrashQueue:
 		s.trashQueue(id, mq.Seq(n), isOwnTerm, fx)
 	case partKeepAcks:
-		s.setKeepsAcks(id, n != 0, fx)
+		s.setAckKeeping(id, AckKeeping(min(n, uint64(KeepAcksExactly))), fx)
 	case partEraseAcks:
 		s.eraseAcks(id, int64(n), fx)
 	case partCancelRecall:
@@ -169,8 +169,8 @@ func (s *State) listKeptChanges(q, final *Queue, fx *Effects) {
 
 func (k *kept) digest(h uint64) uint64 {
 	h = mix(mix(h, k.acks.sum), k.acks.count)
-	if k.keepsAcks {
-		h = mix(h, 1)
+	if k.ackKeeping != DiscardAcks {
+		h = mix(h, uint64(k.ackKeeping))
 	}
 	for i := range k.trash {
 		h = mix(h, k.trash[i].sum)
@@ -197,7 +197,7 @@ func (k *kept) isConsistent() bool {
 
 // appendKept appends whether the queue keeps anything, and if so:
 //
-//	uvarint n | n x TrashedSet | bool keeps acknowledged | timedSets | recall
+//	uvarint n | n x TrashedSet | u8 AckKeeping | timedSets | recall
 func (q *Queue) appendKept(dst []byte) []byte {
 	k := q.keptState()
 	dst = fields.AppendBool(dst, k != nil)
@@ -210,7 +210,7 @@ func (q *Queue) appendKept(dst []byte) []byte {
 		dst = k.trash[i].appendTo(dst)
 	}
 
-	dst = k.acks.appendTo(fields.AppendBool(dst, k.keepsAcks))
+	dst = k.acks.appendTo(append(dst, byte(k.ackKeeping)))
 	return k.appendRecall(dst)
 }
 
@@ -227,8 +227,8 @@ func (q *Queue) restoreKept(b []byte) []byte {
 		k.trash = append(k.trash, readTrashedSet(&p, q.lastSeq))
 	}
 
-	k.keepsAcks = p.Bool()
-	k.acks = readTimedSets(&p, q.lastSeq)
+	k.setAckKeeping(AckKeeping(p.UpTo(uint64(KeepAcksExactly))))
+	k.acks.read(&p, q.lastSeq)
 
 	q.restoreRecall(&p)
 	return p.Rest()

@@ -122,7 +122,7 @@ func (p *mirrorPair) applyRandomKept(random *rand.Rand, id mq.QueueID) {
 	case 2:
 		parts = AppendErase(nil, id, entry, random.IntN(2) == 0)
 	case 3:
-		parts = AppendKeepAcks(nil, id, random.IntN(4) > 0)
+		parts = AppendKeepAcks(nil, id, AckKeeping(min(2, random.IntN(4))))
 	case 4:
 		parts = AppendEraseAcks(nil, id, p.nowMs-20)
 	case 5, 6:
@@ -218,7 +218,7 @@ func TestSalvageDeliversNothingThatThePrimaryHasKept(t *testing.T) {
 // A standby may capture the state during a flush. It could never catch up on a message that was missing then.
 func TestAcknowledgedMessageIsStoredDuringAFlush(t *testing.T) {
 	p := newMirrorPair(t)
-	p.apply(p.primary, AppendKeepAcks(nil, 10, true))
+	p.apply(p.primary, AppendKeepAcks(nil, 10, KeepAcksExactly))
 	p.enqueue(10, 1)
 
 	flushes := 0
@@ -236,7 +236,7 @@ func TestAcknowledgedMessageIsStoredDuringAFlush(t *testing.T) {
 
 func TestRepeatedOperationsOfAnEarlierReplayDoNotAffectTheNext(t *testing.T) {
 	p := newMirrorPair(t)
-	p.apply(p.primary, AppendKeepAcks(nil, 10, true))
+	p.apply(p.primary, AppendKeepAcks(nil, 10, KeepAcksExactly))
 	p.enqueue(10, 1)
 	p.batch(AppendSettle(nil, 10, 1, 1))
 
@@ -271,7 +271,7 @@ func TestExpiryDoesNotEraseASetThatIsBeingUndone(t *testing.T) {
 func TestTimesOfAcknowledgementsTakeBoundedSpaceAndKeepTheirPauses(t *testing.T) {
 	const burst = 30_000
 	p := newMirrorPair(t)
-	p.apply(p.primary, AppendKeepAcks(nil, 10, true))
+	p.apply(p.primary, AppendKeepAcks(nil, 10, KeepAcksExactly))
 	p.enqueue(10, 3*burst)
 
 	var pausesMs []int64
@@ -290,8 +290,13 @@ func TestTimesOfAcknowledgementsTakeBoundedSpaceAndKeepTheirPauses(t *testing.T)
 	if got := q.AckedSeqs(Period{pausesMs[0], pausesMs[1]}).appendRuns(nil, 10); !slices.Equal(got, []Range{{10, burst + 1, 2 * burst}}) {
 		t.Errorf("the second burst is %v", got)
 	}
-	if n := q.AckedSeqs(Period{1000, 1000}).Count(); n > 200 {
+	if n := q.AckedSeqs(Period{1000, 1000}).Count(); n > 4 {
 		t.Errorf("one millisecond has %d messages", n)
+	}
+	for _, set := range q.AckedSets(Since(0)) {
+		if len(set.moments) > momentBytesMax {
+			t.Fatalf("a set has %d bytes of moments", len(set.moments))
+		}
 	}
 }
 

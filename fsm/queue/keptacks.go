@@ -17,12 +17,19 @@ type Period struct{ FromMs, ToMs int64 }
 // Since returns the period that begins at a time, and has no end.
 func Since(ms int64) Period { return Period{FromMs: ms, ToMs: math.MaxInt64} }
 
-// AppendKeepAcks appends a part after which q keeps the messages that are acknowledged or, if keeps is false, has none.
-func AppendKeepAcks(dst []byte, q mq.QueueID, keeps bool) []byte {
-	if keeps {
-		return appendQueueNumber(dst, partKeepAcks, q, 1)
-	}
-	return appendQueueNumber(dst, partKeepAcks, q, 0)
+// AckKeeping says what a queue does with the messages that are acknowledged. The values are stored.
+type AckKeeping uint8
+
+// The values of AckKeeping.
+const (
+	DiscardAcks     AckKeeping = iota
+	KeepAcks                   // with coarse times, as the last release does
+	KeepAcksExactly            // from meta.LevelExactAcks on
+)
+
+// AppendKeepAcks appends a part that sets the AckKeeping of q. DiscardAcks also erases what it has kept.
+func AppendKeepAcks(dst []byte, q mq.QueueID, keeping AckKeeping) []byte {
+	return appendQueueNumber(dst, partKeepAcks, q, uint64(keeping))
 }
 
 // AppendEraseAcks appends the erasure of the sets of q that end before a time. A replay loses those that it has not sent.
@@ -31,7 +38,19 @@ func AppendEraseAcks(dst []byte, q mq.QueueID, beforeMs int64) []byte {
 }
 
 // KeepsAcks reports whether the queue keeps the messages that are acknowledged.
-func (q *Queue) KeepsAcks() bool { return q.HasKept() && q.extra.kept.keepsAcks }
+func (q *Queue) KeepsAcks() bool { return q.AckKeeping() != DiscardAcks }
+
+// AckKeeping returns what the queue does with the messages that are acknowledged.
+func (q *Queue) AckKeeping() AckKeeping {
+	if !q.HasKept() {
+		return DiscardAcks
+	}
+	return q.extra.kept.ackKeeping
+}
+
+func (k *kept) setAckKeeping(keeping AckKeeping) {
+	k.ackKeeping, k.acks.isExact = keeping, keeping == KeepAcksExactly
+}
 
 // AckedSets returns the sets that overlap a period, oldest first. The result is valid until the next Apply, and must
 // not be changed.
@@ -49,16 +68,25 @@ func (q *Queue) AckedSets(p Period) []TimedSet {
 	return sets[from:to]
 }
 
-// AckedSeqs returns the messages of AckedSets.
+// AckedWithin is like AckedSets, but cuts the sets at the ends of the period, as far as it knows their times.
+func (q *Queue) AckedWithin(p Period) (within []TimedSet) {
+	for _, set := range q.AckedSets(p) {
+		within = set.appendWithin(within, p)
+	}
+	return within
+}
+
+// AckedSeqs returns the messages of AckedWithin.
 func (q *Queue) AckedSeqs(p Period) SeqSet {
 	var runs []Range
-	for _, set := range q.AckedSets(p) {
+	for _, set := range q.AckedWithin(p) {
 		runs = set.Seqs.appendRuns(runs, q.id)
 	}
 	return newSeqSet(runs)
 }
 
-func (s *State) setKeepsAcks(id mq.QueueID, keeps bool, fx *Effects) {
+func (s *State) setAckKeeping(id mq.QueueID, keeping AckKeeping, fx *Effects) {
+	keeps := keeping != DiscardAcks
 	if keeps && !s.IsClosed(id) {
 		s.ensureQueue(id) // it may have had no message yet
 	}
@@ -66,9 +94,9 @@ func (s *State) setKeepsAcks(id mq.QueueID, keeps bool, fx *Effects) {
 	switch {
 	case q == nil:
 	case keeps && !q.isClosed():
-		s.ensureKept(q).keepsAcks = true
+		s.ensureKept(q).setAckKeeping(max(keeping, q.AckKeeping())) // its sets may have moments
 	case q.HasKept():
-		q.extra.kept.keepsAcks = false
+		q.extra.kept.setAckKeeping(DiscardAcks)
 		s.eraseAcks(id, math.MaxInt64, fx)
 	}
 }

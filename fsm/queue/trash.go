@@ -220,7 +220,7 @@ func (s *State) trashQueue(id mq.QueueID, delivered mq.Seq, isOwnTerm bool, fx *
 	}
 	s.finishTrashing(fx)
 
-	s.setKeepsAcks(id, false, fx)
+	s.setAckKeeping(id, DiscardAcks, fx)
 	if q.storesNothing() {
 		s.delete(id, fx)
 		return
@@ -249,10 +249,11 @@ func (s *State) erase(op eraseOp, fx *Effects) {
 		return
 	}
 
+	if q.IsUndoing(op.entry) && !op.stopsUndo {
+		s.eraseOldest(eraseOldestOp{queue: q.id, entry: op.entry, beforeMs: math.MaxInt64}, fx) // what has joined since
+		return
+	}
 	if q.IsUndoing(op.entry) {
-		if !op.stopsUndo {
-			return
-		}
 		s.cancelRecall(q, fx)
 	}
 
@@ -288,9 +289,9 @@ func (q *Queue) TrashedSeqs(entry mq.TrashID) SeqSet {
 	case set == nil:
 		return SeqSet{}
 	case q.IsUndoing(entry):
-		return set.messages().union(q.recalledSeqs())
+		return set.IdleSeqs().union(q.recalledSeqs())
 	}
-	return set.messages()
+	return set.IdleSeqs()
 }
 
 func (k *kept) findSet(entry mq.TrashID) *TrashedSet {
@@ -312,7 +313,8 @@ func (set *TrashedSet) appendRuns(dst []Range, id mq.QueueID) []Range {
 	return set.recurring.appendRuns(set.seqs.appendRuns(dst, id), id)
 }
 
-func (set *TrashedSet) messages() SeqSet {
+// IdleSeqs returns the messages of the set that no undo has taken over.
+func (set *TrashedSet) IdleSeqs() SeqSet {
 	if set.Cause.Recurs() {
 		return newSeqSet(set.appendRuns(nil, 0))
 	}
@@ -330,7 +332,7 @@ func (set *TrashedSet) add(seqs SeqSet, nowMs int64) {
 
 // takeAll leaves the set empty.
 func (set *TrashedSet) takeAll() SeqSet {
-	all := set.messages()
+	all := set.IdleSeqs()
 	set.seqs, set.recurring = SeqSet{}, timedSets{}
 	set.sum = set.digest()
 	return all
@@ -360,7 +362,8 @@ func (set *TrashedSet) appendHead(dst []byte) []byte {
 func readTrashedSet(p *fields.Reader, lastSeq mq.Seq) TrashedSet {
 	set := TrashedSet{Trashing: ReadTrashing(p), AtMs: p.Int()}
 	if set.Cause.Recurs() {
-		set.SinceMs, set.recurring = p.Int(), readTimedSets(p, lastSeq)
+		set.SinceMs = p.Int()
+		set.recurring.read(p, lastSeq)
 	} else {
 		set.seqs = readSeqSet(p, lastSeq)
 	}

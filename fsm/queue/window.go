@@ -254,6 +254,15 @@ func (guard *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
 // HasClaim reports whether the operation's message was published by a link with an mq.Claim.
 func (op *Op) HasClaim() bool { return op.guard != nil && op.guard.hasClaim() }
 
+// RestoredUpTo returns the last position that the queue has received from the source of a restore, or 0.
+func (q *Queue) RestoredUpTo(sourceID uint64) mq.Seq {
+	w := q.window(sourceID | RestoreWindowBit)
+	if w == nil {
+		return 0
+	}
+	return mq.Seq(w.term)
+}
+
 // AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from
 // a link.
 func (q *Queue) AlreadyAccepted(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }

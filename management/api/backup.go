@@ -39,6 +39,8 @@ type Restored struct {
 	Missing bool `json:"missing,omitempty"` // the queue does not exist
 	// Conflict is the reason why the target queue or stream cannot accept this piece or any later one.
 	Conflict string `json:"conflict,omitempty"`
+	// OverLimit says which length limit would drop messages. The queue has then taken only those that fit.
+	OverLimit string `json:"over_limit,omitempty"`
 	// Dropped and DeadLettered count the messages that the length limit of the queue has removed while it took the piece.
 	Dropped      uint64 `json:"dropped,omitempty"`
 	DeadLettered uint64 `json:"dead_lettered,omitempty"`

@@ -35,7 +35,7 @@ type MoveOrder struct {
 	RoutingKey *string // nil keeps each message's routing key
 	Copy       bool    // leave the messages in the source queue
 	Delete     bool
-	Force      bool // move although a length limit of the destination then drops messages
+	Force      bool // move although a length limit or a TTL of the destination then drops messages
 	Rate       int  // messages per second; 0 for no limit
 }
 

@@ -8,11 +8,16 @@ import (
 // RescueParameter makes api.RestorePath append the chunks of a stream at new offsets.
 const RescueParameter = "rescue"
 
-// Question asks a cluster which Messages it holds or, if there are none, how it is related to a backup.
+// CheckParameter makes api.RestorePath refuse the rest of a piece for which a length limit would drop messages.
+const CheckParameter = "check_limits"
+
+// Question asks a cluster which Messages it holds, what is Undone or, with neither, how it is related to a backup.
 type Question struct {
 	Cluster  string `json:"cluster,omitempty"`
 	History  string `json:"history,omitempty"`
 	Messages []byte `json:"messages,omitempty"` // see fork.AppendMessages
+
+	Undone *UndoneQuestion `json:"undone,omitempty"`
 }
 
 // Answer is the response to a Question.
@@ -21,6 +26,8 @@ type Answer struct {
 	Fork    []byte     `json:"fork,omitempty"`    // of the promotion that replaced the backup's cluster
 	Names   fork.Names `json:"names,omitempty"`   // what exists now; only with Fork
 	Held    []bool     `json:"held,omitempty"`
+
+	Undone fork.UndonePage `json:"undone,omitzero"`
 }
 
 // Relate answers a Question without Messages.

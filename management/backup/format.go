@@ -191,6 +191,18 @@ func (h *Header) readQueue(b []byte, kindMax QueueKind) (q Queue, err error) {
 	return q, nil
 }
 
+// undoneFlags stands for queue.Undone, which the last release would take for a stream's command, and refuse. It ignores
+// these two flags in a backup, and no release has set both.
+const undoneFlags = 16 | queue.WaitsInLine
+
+func appendMessage(b []byte, m *mq.Stored) []byte {
+	head := *m
+	if head.Flags&queue.Undone != 0 {
+		head.Flags = head.Flags&^queue.Undone | undoneFlags
+	}
+	return append(head.AppendHead(b), m.Content...)
+}
+
 func readMessage(b []byte) (m mq.Stored, err error) {
 	m, rest, ok := mq.ParseStored(b)
 	if ok {
@@ -198,6 +210,10 @@ func readMessage(b []byte) (m mq.Stored, err error) {
 	}
 	if !ok || m.Flags&queue.StreamCommand != 0 || len(m.Content) > queue.WholeBytesMax {
 		return m, damagedErrorf("a message record is malformed")
+	}
+
+	if m.Flags&undoneFlags == undoneFlags {
+		m.Flags = m.Flags&^undoneFlags | queue.Undone
 	}
 	return m, nil
 }

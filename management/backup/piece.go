@@ -33,7 +33,7 @@ func NewPiece(h *Header, q *Queue) *Piece {
 
 // Add adds the next message.
 func (p *Piece) Add(m *mq.Stored) {
-	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return appendMessage(b, m) })
 	p.Messages++
 	p.Records++
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
+	"strconv"
 
 	"warren/fsm/fork"
 	"warren/fsm/meta"
@@ -33,6 +35,7 @@ type Plan struct {
 	Fork    *fork.Fork // nil unless this is a rescue
 	Skipped Skipped
 
+	mode     Mode
 	contents *Contents
 	post     Post
 	existing fork.Names
@@ -41,6 +44,7 @@ type Plan struct {
 // Skipped counts the messages that EachPiece has left out.
 type Skipped struct {
 	Present int     // they are still in their queues
+	Undone  int     // an undo has brought back messages with their content
 	Streams int     // their stream still has the backup's last chunk
 	Trimmed []Queue // those of these streams that no longer have its first chunk
 	Copied  int     // they had reached the standby
@@ -49,7 +53,7 @@ type Skipped struct {
 
 // NewPlan asks a cluster how it is related to a backup. post is nil for a cluster that cannot answer.
 func NewPlan(c *Contents, mode Mode, post Post) (_ *Plan, err error) {
-	p := &Plan{contents: c, post: post}
+	p := &Plan{mode: mode, contents: c, post: post}
 	var answer Answer
 	if post != nil {
 		answer, err = p.ask(Question{Cluster: c.Source.Cluster, History: c.Source.History})
@@ -92,12 +96,10 @@ func (p *Plan) holds(messages []fork.Message) ([]bool, error) {
 	return a.Held, err
 }
 
-// UploadPath returns the path to which the pieces must be sent.
-func (p *Plan) UploadPath() string {
-	if p.Fork != nil {
-		return api.RestorePath + "?" + RescueParameter + "=true"
-	}
-	return api.RestorePath
+// UploadPath returns the path to which the pieces must be sent. With force, length limits may drop messages.
+func (p *Plan) UploadPath(force bool) string {
+	query := url.Values{RescueParameter: {strconv.FormatBool(p.Fork != nil)}, CheckParameter: {strconv.FormatBool(!force)}}
+	return api.RestorePath + "?" + query.Encode()
 }
 
 // RescueDefinitions returns the definitions that a rescue imports. See definitions.Rescue for the arguments.

@@ -45,6 +45,7 @@ type selection struct {
 	firstChunk fork.Message // of the stream, after the fork
 	candidates []candidate
 	bytes      int
+	undone     undoneMessages // of the queue; nil until they are needed
 	seen       map[uint64]bool
 	// A queue can have several records. If a later one were accepted, a repeated restore would skip the refused one.
 	refused map[uint64]bool
@@ -80,6 +81,7 @@ func (s *selection) beginQueue(q *Queue, isSelected func(*Queue) bool) error {
 		return err
 	}
 	s.queue, s.recurs, s.firstChunk = nil, s.seen[q.ID], fork.Message{}
+	s.undone = nil
 	s.seen[q.ID] = true
 	if !isSelected(q) || s.refused[q.ID] {
 		return nil
@@ -237,7 +239,7 @@ func (s *selection) withoutHeld(all []candidate) (needed []candidate, _ error) {
 			needed = append(needed, all[i])
 		}
 	}
-	return needed, nil
+	return s.withoutUndone(needed)
 }
 
 // cutPiece takes the first candidates that have one series, and no gap if they are parts.

@@ -68,8 +68,7 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 
 func TestInvalidRecordsRejected(t *testing.T) {
 	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Kind: KindStream}
-	command, corruptPart := newStoredMessage(1, "c"), newPart(0, 5)
-	command.Flags |= queue.StreamCommand
+	corruptPart := newPart(0, 5)
 	corruptPart.Chunk[len(corruptPart.Chunk)-1]++
 	for name, tt := range map[string]struct {
 		streams bool
@@ -79,7 +78,6 @@ func TestInvalidRecordsRejected(t *testing.T) {
 	}{
 		"valid":               {true, s, []Record{{Part: new(newPart(0, 5))}, {Part: new(newPart(1, 6))}}, true},
 		"stream in version 1": {false, s, nil, false},
-		"command":             {true, q, []Record{{Message: &command}}, false},
 		"message of a stream": {true, s, []Record{{Message: new(newStoredMessage(1, "m"))}}, false},
 		"part of a queue":     {true, q, []Record{{Part: new(newPart(0, 5))}}, false},
 		"invalid chunk":       {true, s, []Record{{Part: &corruptPart}}, false},
@@ -99,5 +97,17 @@ func TestInvalidRecordsRejected(t *testing.T) {
 		if _, pieceErr := ReadPiece(p.Bytes()); (fileErr == nil) != tt.valid || (pieceErr == nil) != tt.valid {
 			t.Errorf("%s: wrong validation result: file error = %v, piece error = %v", name, fileErr, pieceErr)
 		}
+	}
+}
+
+func TestFlagOfStreamCommandsIsNeverInABackup(t *testing.T) {
+	m := newStoredMessage(1, "c")
+	m.Flags = queue.Undone
+	if _, err := readMessage(append(m.AppendHead(nil), m.Content...)); err == nil {
+		t.Error("a message with that flag was accepted")
+	}
+
+	if read, err := readMessage(appendMessage(nil, &m)); err != nil || read.Flags != queue.Undone {
+		t.Errorf("an undone message has the flags %d: %v", read.Flags, err)
 	}
 }

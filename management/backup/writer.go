@@ -58,7 +58,7 @@ func (w *Writer) Origin(m *fork.Message) error {
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {
 	w.messages++
-	return w.writeRecord(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+	return w.writeRecord(recordMessage, func(b []byte) []byte { return appendMessage(b, m) })
 }
 
 // Part adds the stream's next part.

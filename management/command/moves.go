@@ -42,7 +42,7 @@ func moveCommands() []Command {
 				{Name: "positions", Value: "<n>,...", Help: "Select messages by the position column of list_messages"},
 				{Name: "search", Value: "<text>", Help: "Select messages with this text in the routing key, properties or body"},
 				{Name: "rate", Integer: true, Value: "<n>", Help: "Move at most n messages per second"},
-				{Name: "force", Default: false, Help: "Move the messages even if a length limit of the destination then drops some for good"},
+				{Name: "force", Default: false, Help: "Move the messages even if a length limit or a TTL of the destination then drops some for good"},
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
 				permanentOption(),
 			},

@@ -5,14 +5,20 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/management/command/output"
 	"warren/mq/queuearg"
 )
 
-// queuesNamedMax is how many queues a sentence about a policy names.
-const queuesNamedMax = 3
+const (
+	// queuesNamedMax is how many queues a sentence about a policy names.
+	queuesNamedMax = 3
+	// outcomeTimeout keeps a node that does not respond from delaying the change itself.
+	outcomeTimeout = 500 * time.Millisecond
+)
 
 // describeOutcome returns what setting or clearing a policy does beyond its request, or "". It must precede the change,
 // because it counts the messages that the new limits are about to remove.
@@ -25,7 +31,7 @@ func (t explainTask) describeOutcome(ctx context.Context, op meta.Op) string {
 
 	var sentences []string
 	if _, isSet := op.(meta.PolicySet); isSet {
-		sentences = describeLostSettings(v, next, t.VHost)
+		sentences = slices.Concat(describeLostSettings(v, next, t.VHost), describeShorterKeeping(v, next, t.VHost))
 	}
 	if removals := t.forecastRemovals(ctx, v, next).describe(); removals != "" {
 		sentences = append(sentences, "messages that this change has removed: "+removals)
@@ -45,6 +51,8 @@ func (t explainTask) forecastRemovals(ctx context.Context, v, next *meta.View) P
 		return PolicyRemovals{}
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	defer cancel()
 	forecasts := t.explainer.Forecast(ctx, v, tightened)
 	changes := make([]PolicyChange, len(tightened))
 	for i, q := range tightened {
@@ -69,6 +77,21 @@ func describeLostSettings(v, next *meta.View, vhost string) (sentences []string)
 	}
 	slices.Sort(sentences)
 	return sentences
+}
+
+// describeShorterKeeping returns a sentence about the queues that keep acknowledged messages for less time in next.
+func describeShorterKeeping(v, next *meta.View, vhost string) (sentences []string) {
+	var queues []string
+	for q := range next.EachQueue(vhost) {
+		if keepMs := arguments.KeepAcksMs(q); keepMs > 0 && keepMs < arguments.KeepAcksMs(v.Queue(vhost, q.Name)) {
+			queues = append(queues, q.Name)
+		}
+	}
+
+	if len(queues) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("keep-acknowledged is now shorter for %s, which erases the older kept messages.", nameQueues(queues))}
 }
 
 // lostKeys returns the keys that have an effect on old, and that no policy of next has.

@@ -19,7 +19,7 @@ func replayCommands() []Command {
 		Name: "replay", Group: GroupTrash, Args: "<queue>",
 		Help: "Enqueue copies of the messages that were acknowledged in a period",
 		Details: "The queue needs the policy key keep-acknowledged, or the argument x-keep-acknowledged. The copies keep their order, and get " +
-			"the header x-replayed-from. A few messages from just outside the period may be included.\n" +
+			"the header x-replayed-from.\n" +
 			"The command waits for the last copy. The replay continues if the command is interrupted or a node fails. " +
 			"Repeating the command makes further copies.\n" + periodHelp,
 		Examples: []string{"replay orders --since 30m", "replay orders --since 14:00 --until 14:20 --to orders.check --dry-run"},
@@ -28,7 +28,7 @@ func replayCommands() []Command {
 			{Name: "since", Value: "<time>", Help: "Begin at this age or time; required"},
 			{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
 			{Name: "to", Value: "<queue>", Help: "Put the copies into this existing queue"},
-			{Name: "force", Default: false, Help: "Proceed although a limit may drop messages"},
+			{Name: "force", Default: false, Help: "Proceed although a limit or a TTL may drop messages, or they exceed a quota"},
 			{Name: "dry-run", Default: false, Help: "Count the messages, and change nothing"},
 		},
 		AllowedTo: VHostUsers, AuditArgs: true, Awaited: true, LongRunning: true, Seconds: awaitTimeoutSeconds,

@@ -15,6 +15,7 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
+	"warren/management/command/output"
 	"warren/management/definitions"
 )
 
@@ -53,7 +54,8 @@ func restoreCommands() []Command {
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
 				{Name: "rescue", Default: false, Help: "Add only what never reached this promoted standby, even if the backup is older than the promotion"},
-				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here"},
+				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here, and also the messages that resemble undone ones"},
+				{Name: "force", Default: false, Help: "Restore all messages, although the length limit of a queue then drops some"},
 				permanentOption(),
 			},
 			Do: newAction(changeTask.restoreTopology), NumSentArgs: &Count{1, argsMax},
@@ -127,6 +129,10 @@ func (r *restore) skippedError() error {
 		lines = append(lines, "These were not restored completely. To restore one, stop its publishers, delete it, and repeat the command:")
 		lines = append(lines, r.conflicts...)
 		lines = append(lines, "Read any new messages before you delete one. They can include dead letters and delayed messages of this backup, which are not restored twice.")
+	}
+	if len(r.overLimit) > 0 {
+		lines = append(lines, "These queues lack room for the rest of their messages. Raise their limits and repeat the command, or add --force:")
+		lines = append(lines, r.overLimit...)
 	}
 	if len(lines) == 0 {
 		return nil
@@ -229,6 +235,7 @@ type restore struct {
 	mqttSent, mqttAdded      int // sessions, inbound QoS 2 messages and retained messages
 	missingQueues            []string
 	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
+	overLimit                []string // queues whose length limits would drop messages, with the reasons
 	limited                  []limitedQueue
 }
 
@@ -431,7 +438,7 @@ func (r *restore) post(ctx context.Context, path string, body []byte) ([]byte, e
 // uploadPiece returns when the messages of a piece are in the queue. accepted is false if the queue is missing or
 // cannot accept the piece.
 func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
-	response, err := r.post(ctx, r.plan.UploadPath(), p.Bytes())
+	response, err := r.post(ctx, r.plan.UploadPath(r.line.Switch("force")), p.Bytes())
 	if err != nil {
 		return false, err
 	}
@@ -448,6 +455,9 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 	switch {
 	case result.Missing:
 		r.missingQueues = append(r.missingQueues, q.String())
+	case result.OverLimit != "":
+		r.sentCount += result.Entered
+		r.overLimit = append(r.overLimit, q.Printable()+": "+output.Printable(result.OverLimit))
 	case result.Conflict != "":
 		r.sentCount, r.conflicts = r.sentCount+result.Entered, append(r.conflicts, q.String()+": "+result.Conflict)
 	default:

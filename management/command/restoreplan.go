@@ -104,6 +104,9 @@ func (r *restore) summarize() {
 	if skipped.Present > 0 {
 		l.Print.Summaryf("%d messages skipped, because they are still in their queues.", skipped.Present)
 	}
+	if skipped.Undone > 0 {
+		l.Print.Summaryf("%d messages skipped, because an undo has brought back messages with the same content. --everything restores them too.", skipped.Undone)
+	}
 	if skipped.Streams > 0 {
 		l.Print.Summaryf("%d messages skipped, because their streams have received them and still exist.", skipped.Streams)
 	}

@@ -28,7 +28,7 @@ type Trash interface {
 	AwaitReplay(ctx context.Context, caller api.Caller, q *meta.Queue, id string, lastRemaining uint64) (remaining uint64, err error)
 
 	// KeepFetched precedes the settlement of messages that an operator has fetched, and checks no permission.
-	KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) error
+	KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) (entries []string, _ error)
 
 	Erase(ctx context.Context, caller api.Caller, id mq.TrashID) (api.Erased, error)
 	// Empty erases the entries that the caller may erase.

@@ -15,14 +15,14 @@ func undoCommands() []Command {
 		Name: "undo", Group: GroupTrash, Args: "<id>",
 		Help: "Bring back the objects and messages of an entry of the trash",
 		Details: "list_trash shows the IDs. A deleted queue, exchange or vhost is recreated, unless it exists again. The messages return once " +
-			"and in order, after those that their queue has by then. If a limit or a TTL would drop them again, nothing is changed.\n" +
+			"and in order, before the newer ones that wait. If a limit or a TTL would drop them again, or they exceed a quota, nothing is changed.\n" +
 			"The command waits for the last message. The undo continues if the command is interrupted or a node fails, " +
 			"and repeating the command waits again.",
 		Examples: []string{`undo "$ID"`, `undo --dry-run "$ID"`, `undo --to orders.recovered "$ID"`},
 		NumArgs:  Count{1, 1},
 		Options: []Option{
 			{Name: "to", Value: "<queue>", Help: "Put the messages into this existing queue, and recreate nothing"},
-			{Name: "force", Default: false, Help: "Proceed although a limit or a TTL may drop messages"},
+			{Name: "force", Default: false, Help: "Proceed although a limit or a TTL may drop messages, or they exceed a quota"},
 			{Name: "join-vhost", Default: false, Help: "Let a vhost that was created again take the old one's contents, without its permissions and policies"},
 			{Name: "dry-run", Default: false, Help: "Show what would be brought back, and change nothing"},
 		},

@@ -238,13 +238,13 @@ const (
 
 // Lost messages.
 const (
-	textLettersUnroutable   = "Queue {queue} has recently lost {n} dead {n|letter|letters} that reached no queue."
-	adviceLettersUnroutable = "Check that its dead-letter exchange exists, and has a binding to another queue that matches them. This command counts its removed messages:"
+	textLettersUnroutable   = "Queue {queue} has recently given up {n} dead {n|letter|letters} that reached no queue."
+	adviceLettersUnroutable = "Check that its dead-letter exchange exists, and has a binding to another queue that matches them. Then undo their entry in the trash, if it has one. This command counts its removed messages:"
 	textLettersCycle        = "Queue {queue} has recently dropped {n} dead {n|letter|letters} to end a cycle: {n|it|they} would have returned to a queue that had dead-lettered {n|it|them}."
 	adviceLettersCycle      = "A message may go round only if a consumer rejects it on the way. Add consumers, raise the TTL or the length limit, or dead-letter to a queue outside the cycle. The timeline names its queues. This command counts the removed messages:"
-	textLettersRefused      = "Queue {queue} has recently lost {n} dead {n|letter|letters}, because a destination was full."
-	adviceLettersRefused    = "Make room in the destination, or set dead-letter-strategy to at-least-once for this queue. This command counts its removed messages:"
-	textOverDelivered       = "Queue {queue} has recently dropped {n} {n|message|messages} at its delivery limit."
+	textLettersRefused      = "Queue {queue} has recently given up {n} dead {n|letter|letters}, because a destination was full."
+	adviceLettersRefused    = "Make room in the destination, or set dead-letter-strategy to at-least-once for this queue. Then undo their entry in the trash, if it has one. This command counts its removed messages:"
+	textOverDelivered       = "Queue {queue} has recently given up {n} {n|message|messages} at its delivery limit."
 	textRejected            = "Queue {queue} has recently dropped {n} {n|message|messages} that consumers rejected."
 	adviceFailedMessages    = "Read the errors of the consumers. To keep such messages, give the queue a dead-letter exchange. This command counts its removed messages:"
 	textExpired             = "Queue {queue} has recently dropped {n} expired {n|message|messages}."
@@ -255,7 +255,7 @@ const (
 	textMisspeltKey         = "Exchange {exchange} could not route {n} recent {n|message|messages}. The routing key {key} probably means {probable_key}."
 	textQueueExpired        = "Queue {queue} was unused for its x-expires period, and was deleted with {n} {n|message|messages}."
 	adviceQueueExpired      = "If that is not intended, keep a consumer connected, or raise x-expires. This command shows when its consumers left:"
-	textDelayedLost         = "The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue."
+	textDelayedLost         = "The delayed exchange {exchange} has recently given up {n} due {n|message|messages} that reached no queue."
 	adviceNoSubscriber      = "That is normal for events that have no subscriber, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:"
 )
 

@@ -55,6 +55,16 @@ func (n *Node) Holds(_ context.Context, messages []fork.Message) ([]bool, error)
 	return make([]bool, len(messages)), nil
 }
 
+// ListUndone lists nothing, because a Node has no trash.
+func (n *Node) ListUndone(context.Context, *meta.Queue, mq.Seq) (fork.UndonePage, error) {
+	return fork.UndonePage{}, nil
+}
+
+// FindRestoreProblem finds none, because a Node has no limits.
+func (n *Node) FindRestoreProblem(context.Context, *meta.Queue, uint64, []mq.Stored) (string, error) {
+	return "", nil
+}
+
 func (fakeSnapshot) Source() backup.Source { return backup.Source{Role: meta.SitePrimary} }
 
 func (fakeSnapshot) Origin() *fork.Message { return nil }

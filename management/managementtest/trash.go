@@ -44,4 +44,6 @@ func (emptyTrash) Empty(context.Context, api.Caller, string) (api.Erased, error)
 
 func (emptyTrash) SetRetention(context.Context, time.Duration) error { return nil }
 
-func (emptyTrash) KeepFetched(context.Context, *meta.Queue, []mq.Held, mq.Verdict) error { return nil }
+func (emptyTrash) KeepFetched(context.Context, *meta.Queue, []mq.Held, mq.Verdict) ([]string, error) {
+	return nil, nil
+}

@@ -478,9 +478,11 @@ func getMessages(q *request) (any, error) {
 		payloadBytes += len(m["payload"].(string))
 		out = append(out, m)
 	}
-	if err := q.node.Trash.KeepFetched(q.ctx, x, held, verdict); err != nil {
+	entries, err := q.node.Trash.KeepFetched(q.ctx, x, held, verdict)
+	if err != nil {
 		return nil, err // closing the session returns the messages
 	}
+	q.nameTrash(entries)
 	if len(held) > 0 {
 		err = c.Settle(q.ctx, mq.Settlement{Verdict: verdict, Held: held})
 		c.Flush()

@@ -91,6 +91,16 @@ func (m Metadata) Holds(ctx context.Context, messages []fork.Message) ([]bool, e
 	return m.Broker.Holds(ctx, messages)
 }
 
+// ListUndone lists some of the messages that an undo has brought back to a queue.
+func (m Metadata) ListUndone(ctx context.Context, q *meta.Queue, from mq.Seq) (fork.UndonePage, error) {
+	return m.Broker.ListUndone(ctx, q, from)
+}
+
+// FindRestoreProblem says which length limit would drop messages if these were restored, or returns "".
+func (m Metadata) FindRestoreProblem(ctx context.Context, to *meta.Queue, from uint64, messages []mq.Stored) (string, error) {
+	return m.Broker.FindRestoreProblem(ctx, to, from, messages)
+}
+
 // RescueStream appends chunks of a backup to a stream.
 func (m Metadata) RescueStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (int, error) {
 	return m.Broker.RescueStream(ctx, to, from, parts)

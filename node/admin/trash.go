@@ -232,6 +232,6 @@ func (s Trash) SetRetention(ctx context.Context, d time.Duration) error {
 }
 
 // KeepFetched implements command.Trash.
-func (s Trash) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) error {
+func (s Trash) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) (entries []string, _ error) {
 	return s.Broker.Trash().KeepFetched(ctx, q, held, verdict)
 }

@@ -43,7 +43,7 @@ func isFullyUndoing(e *trash.Entry) bool {
 }
 
 func (s Trash) startUndo(ctx context.Context, rights *trashRights, e *trash.Entry, o api.UndoOptions) (*trash.Plan, error) {
-	plan, err := s.Broker.Trash().PlanUndo(ctx, e, trash.UndoOptions{To: o.To, Force: o.Force, JoinsVHost: o.JoinVHost})
+	plan, err := s.Broker.Trash().PlanUndo(ctx, e, trash.UndoOptions{To: o.To, Force: o.Force, JoinsVHost: o.JoinVHost, SeesAllQueues: rights.isAdministrator()})
 	if plan == nil {
 		return nil, err
 	}

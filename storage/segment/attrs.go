@@ -41,16 +41,42 @@ func (s *Store) FlagsAndPriority(q, seq uint64) (flags, prio uint8, ok bool) {
 		return 0, 0, false
 	}
 	c := qu.chunks[i]
-	m := c.commonAttrs
-	switch {
-	case c.mem != nil:
-		r := &c.mem.recs[seq-c.first]
-		m = msgAttrs{r.flags, r.prio}
-		if s.folder != nil {
-			m.flags &= s.folder.pager.indexOpts.Flags
-		}
-	case c.attrs != nil:
-		m = c.attrs.bySlot[seq-c.first]
+	m := c.attrsOf(int(seq - c.first))
+	if s.folder != nil {
+		m.flags &= s.folder.pager.indexOpts.Flags
 	}
 	return m.flags, m.prio, true
+}
+
+// NextFlagged returns the first message of a class in queue q at or after from that has a flag of
+// IndexOptions.Flags. It pages nothing in.
+func (s *Store) NextFlagged(class Class, q, from uint64, flag uint8) (seq uint64, ok bool) {
+	qu := s.queue(q)
+	if qu == nil {
+		return 0, false
+	}
+
+	for _, c := range qu.chunks[qu.search(from):] {
+		isUniform := c.mem == nil && c.attrs == nil
+		if isUniform && c.commonAttrs.flags&flag == 0 || c.countOf(class) == 0 {
+			continue
+		}
+
+		for slot := max(int(c.deadPrefix), int(max(from, c.first)-c.first)); slot < int(c.slots); slot++ {
+			if c.attrsOf(slot).flags&flag != 0 && c.has(class, slot) {
+				return c.first + uint64(slot), true
+			}
+		}
+	}
+	return 0, false
+}
+
+func (c *chunk) attrsOf(slot int) msgAttrs {
+	switch {
+	case c.mem != nil:
+		return msgAttrs{c.mem.recs[slot].flags, c.mem.recs[slot].prio}
+	case c.attrs != nil:
+		return c.attrs.bySlot[slot]
+	}
+	return c.commonAttrs
 }

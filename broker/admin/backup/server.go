@@ -39,6 +39,8 @@ const (
 	opCapture     = 7  // the response has the leader's node ID, the capture's number, and the in-memory destination groups
 	opCompare     = 10 // fork.Messages of one queue; the response has a bool for each
 	opEnds        = 11 // uvarint fence | uvarint first queue; the response has fork.Ends
+	opRestored    = 12 // uvarint queue | uvarint source; the response has the last position from that source
+	opUndone      = 13 // uvarint queue | uvarint first seq; the response has a fork.UndonePage
 )
 
 var (
@@ -58,6 +60,10 @@ type Group interface {
 	ReleaseHandovers(number uint64) (wasHeld bool)
 	// Holds reports which messages are still in their queue or stream, which is the same for all.
 	Holds(ctx context.Context, messages []fork.Message) ([]bool, error)
+	// RestoredUpTo returns the last position that a queue has received from the source of a restore, or 0.
+	RestoredUpTo(q mq.QueueID, sourceID uint64) (mq.Seq, error)
+	// ListUndone lists some of the undone messages of a queue, from a seq on.
+	ListUndone(q mq.QueueID, from mq.Seq) (fork.UndonePage, error)
 	// Ends returns the ends of the queues from an ID on. It fails once the promotion with a fence has activated the group.
 	Ends(fence uint64, from mq.QueueID, limit int) ([]fork.End, error)
 }
@@ -109,6 +115,9 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 		return
 	case opEnds:
 		s.serveEnds(req, g, p)
+		return
+	case opRestored, opUndone:
+		s.serveInventory(req, kind, g, p)
 		return
 	case opHold, opReleaseHold:
 		s.serveHold(req, kind, g, p)

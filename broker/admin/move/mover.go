@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/broker/browse"
+	"warren/broker/topology/arguments"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -79,6 +80,9 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	}
 	m.lastNumber++
 	o.Disposal.Entry = cmp.Or(o.Disposal.Entry, mq.NewTrashID())
+	if to := m.queues.View().Queue(o.Queue.VHost, o.To.Queue); to != nil {
+		o.needsSizes = arguments.RulesOf(to).MaxBytes >= 0
+	}
 	x := &job{Progress: Progress{Number: m.lastNumber, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
 	m.jobs = append(m.jobs, x)
 	m.pruneLocked()
@@ -181,7 +185,7 @@ func (m *Mover) execute(x *job) error {
 		}
 		start, movedBefore := time.Now(), m.movedCount(x)
 		for _, p := range x.Order.groupByDestination(m.queues.View(), messages, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) }) {
-			if err := m.moveBatch(x, p); err != nil {
+			if err := m.moveAsRoomAllows(x, p); err != nil {
 				return err
 			}
 		}
@@ -235,10 +239,6 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return err
 	}
 
-	if err := m.checkRoom(ctx, x, &b); err != nil {
-		return err
-	}
-
 	ctx = mq.WithDisposal(mq.By(ctx, mq.Author{User: o.By}), o.Disposal)
 	outcome, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
 	if err != nil {
@@ -261,24 +261,6 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return errNoProgress // later messages would fail too
 	}
 	return nil
-}
-
-// checkRoom ends an order before a step that would make a length limit drop messages.
-func (m *Mover) checkRoom(ctx context.Context, x *job, b *batch) error {
-	o := x.Order
-	if o.Delete || o.Force {
-		return nil
-	}
-
-	problem, err := m.queues.FindOverflow(ctx, o.Queue.VHost, b.to, b.messages)
-	if err != nil || problem == "" {
-		return err
-	}
-
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	x.Reason = problem + ". Raise the limit, give the queue's consumers time with a lower rate, or force the move"
-	return errNoProgress
 }
 
 func (m *Mover) recordOutcome(x *job, outcome Outcome, stayed uint64, reason string) {

@@ -29,7 +29,7 @@ type Order struct {
 	Delete bool
 	// Disposal says what becomes of deleted messages. Begin sets its Entry.
 	Disposal mq.Disposal
-	Force    bool // move although a length limit of the destination then drops messages
+	Force    bool // move although a length limit or a TTL of the destination then drops messages
 	Rate     int  // maximum messages per second; 0 is unlimited
 
 	// Permit holds the operator's rights. An order without one is internal, and is not checked.
@@ -38,12 +38,14 @@ type Order struct {
 	// order.
 	By      string
 	Refused func(*mq.Error)
+
+	needsSizes bool // its destination has a limit in bytes
 }
 
-// needsContent reports whether messages must be read to select, route or authorize them.
+// needsContent reports whether messages must be read to select, measure, route or authorize them.
 func (o *Order) needsContent() bool {
 	toExchange := !o.Delete && o.To.Queue == ""
-	return o.Origin || toExchange || o.DeadLetters != nil || o.checksMessages()
+	return o.Origin || toExchange || o.needsSizes || o.DeadLetters != nil || o.checksMessages()
 }
 
 // State is the status of an order.
@@ -77,8 +79,8 @@ type Queues interface {
 	Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (Outcome, error)
 	// Stat counts the messages of a queue.
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
-	// FindOverflow says which length limit would drop messages if these were moved, or returns "".
-	FindOverflow(ctx context.Context, vhost string, to browse.Destination, messages []*browse.Message) (string, error)
+	// FindMoveProblem says which limit or TTL would drop messages if these were moved, or returns "".
+	FindMoveProblem(ctx context.Context, o *Order, to browse.Destination, messages []*browse.Message) (string, error)
 	// AnyAlarm returns the reason of an active resource alarm, or "".
 	AnyAlarm() string
 	// IsAtQuota reports whether a vhost has reached its limit max-bytes.

@@ -65,7 +65,7 @@ func (s *Service) observeRecurring(ctx context.Context, e *Entry, remaining *uin
 
 func stoppedError(e *Entry, remaining uint64) error {
 	if e.resumption != nil {
-		return mq.Errorf(mq.PreconditionFailed, "%d messages have no destination, and are still in entry %s: declare and bind their queue first, or undo with --to QUEUE", remaining, e.ID)
+		return mq.Errorf(mq.PreconditionFailed, "%d messages reach no queue, or only one that has dead-lettered them, and are still in entry %s. Any others were sent on. To send these too, declare and bind a queue for them, or undo with --to QUEUE", remaining, e.ID)
 	}
 	return mq.Errorf(mq.PreconditionFailed, "the undo has stopped, probably because a destination was deleted: %d messages are still in entry %s", remaining, e.ID)
 }

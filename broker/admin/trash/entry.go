@@ -141,7 +141,7 @@ func (c *catalog) addSet(set *Set) {
 			e.hasOlderSets = true
 		}
 	}
-	if set.Entry == queue.DeletionEntry {
+	if set.Entry == queue.DeletionEntry || set.Entry == PendingEntry {
 		return
 	}
 
@@ -173,14 +173,14 @@ func (c *catalog) addSet(set *Set) {
 // part returns the part of a queue that a deletion lists.
 func (e *Entry) part(id mq.QueueID) *Part { return &e.Parts[e.deletion.QueueIndex(id)] }
 
-// sorted returns all entries, newest first. It includes those that have ended.
+// sorted returns all entries, the one that has begun last first. It includes those that have ended.
 func (c *catalog) sorted() []*Entry {
 	for _, e := range c.entries {
 		e.SinceMs, e.UntilMs = cmp.Or(e.SinceMs, e.AtMs), e.AtMs+c.view.TrashRetentionMs()
 		sortby.Func(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
 	}
 	return sortby.Collect(maps.Values(c.entries), func(a, b *Entry) int {
-		return cmp.Or(cmp.Compare(b.AtMs, a.AtMs), cmp.Compare(b.stamp(), a.stamp()), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.SinceMs, a.SinceMs), cmp.Compare(b.stamp(), a.stamp()), cmp.Compare(a.ID, b.ID))
 	})
 }
 

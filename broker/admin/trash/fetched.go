@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -18,10 +19,11 @@ const (
 )
 
 // KeepFetched removes messages that an operator holds to the trash, and audits that. The caller then settles them with
-// the verdict as usual. That is all that happens if they become dead letters, or are not to be kept.
-func (s *Service) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) error {
+// the verdict as usual. That is all that happens if they become dead letters, if the queue keeps them for a replay,
+// or if they are not to be kept. The result names their entry, if they have one.
+func (s *Service) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held, verdict mq.Verdict) (entries []string, _ error) {
 	if !verdict.Removes() || !q.IsKeptOnDeletion() || len(held) == 0 {
-		return nil
+		return nil, nil
 	}
 
 	author, _ := mq.AuthorOf(ctx)
@@ -36,15 +38,17 @@ func (s *Service) KeepFetched(ctx context.Context, q *meta.Queue, held []mq.Held
 	}
 
 	areDeadLetters := verdict == mq.Discard && arguments.RulesOf(q).DeadLetter
-	isKept := s.o.Meta.View().KeepsGivenUp() && !mq.DisposalOf(ctx).Permanent && !areDeadLetters
+	areReplayable := verdict == mq.Ack && arguments.KeepAcksMs(q) > 0
+	isKept := s.o.Meta.View().KeepsGivenUp() && !mq.DisposalOf(ctx).Permanent && !areDeadLetters && !areReplayable
 	if isKept && len(taking.Seqs) > 0 {
 		if _, err := s.ask(ctx, q.ID, q.Group, Request{Action: Take, Taking: taking}); err != nil {
-			return err
+			return nil, err
 		}
+		entries = []string{queue.RecurringTrashing(q.ID, queue.ByGet, author.User, "").Entry.String()}
 	}
 
 	s.auditGet(ctx, q, author.User)
-	return nil
+	return entries, nil
 }
 
 func (s *Service) auditGet(ctx context.Context, q *meta.Queue, user string) {

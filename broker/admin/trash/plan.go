@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"warren/broker/topology/arguments"
@@ -19,6 +20,8 @@ type UndoOptions struct {
 	Force bool
 	// JoinsVHost lets a vhost that was created again take back the contents of the deleted one, without its permissions.
 	JoinsVHost bool
+	// SeesAllQueues lets an error name the queues behind an exchange.
+	SeesAllQueues bool
 }
 
 // Plan is what an undo will do.
@@ -100,18 +103,27 @@ func (s *Service) planResumption(ctx context.Context, v *meta.View, e *Entry, op
 		return plan, nil
 	}
 
-	arriving := map[mq.QueueID]Size{}
-	for id := range e.resumption.Resumed().Targets(v) {
+	to, source := e.resumption.Resumed(), v.QueueByID(e.Parts[0].Queue)
+	targets := to.Targets(v)
+	if corrected := e.resumption.Corrected(source); corrected != nil {
+		maps.Copy(targets, corrected.Resumed().Targets(v))
+	}
+
+	arrivals := map[mq.QueueID]Arrival{}
+	for id := range targets {
 		if !slices.Contains(e.resumption.Reached, id) {
-			arriving[id] = e.Size
+			arrivals[id] = Arrival{Size: e.Size, TTLMs: -1}
 		}
 	}
 
-	problem, err := s.FindOverflow(ctx, arriving)
+	problem, err := s.FindProblem(ctx, arrivals)
 	if err != nil || problem == "" {
 		return plan, err
 	}
-	return plan, mq.Errorf(mq.PreconditionFailed, "nothing was changed, because the messages may be routed to a queue that is too short: %s. Change that first, or undo with --to QUEUE or --force", problem)
+	if !options.SeesAllQueues {
+		problem = "its length limit or TTL would drop messages"
+	}
+	return plan, mq.Errorf(mq.PreconditionFailed, "nothing was changed, because of a queue to which the messages may be routed: %s. Change that first, or undo with --to QUEUE or --force", problem)
 }
 
 func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
@@ -134,6 +146,10 @@ func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
 
 // checkTransfers refuses an undo whose messages a limit or a TTL would drop again.
 func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
+	if problem := s.findQuotaProblem(plan.Entry.VHost, plan.size()); problem != "" {
+		return mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Raise that first, or undo with --force", problem)
+	}
+
 	arriving := plan.sumByDestination()
 	return forEach(len(plan.Transfers), func(i int) error {
 		t := &plan.Transfers[i]
@@ -141,7 +157,7 @@ func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
 			return nil
 		}
 
-		problem, err := s.findLengthProblem(ctx, t.into, *arriving[t.To])
+		problem, err := s.findProblem(ctx, t.into, Arrival{Size: *arriving[t.To], MustStay: true}) // the messages know their own TTLs
 		if err == nil && problem == "" {
 			problem, err = s.findTTLProblem(ctx, plan.Entry, t)
 		}
@@ -154,6 +170,10 @@ func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
 
 // noteExceededLimits says what a forced undo costs.
 func (s *Service) noteExceededLimits(ctx context.Context, plan *Plan) error {
+	if problem := s.findQuotaProblem(plan.Entry.VHost, plan.size()); problem != "" {
+		plan.Notes = append(plan.Notes, problem+", so its publishers will wait until there is room")
+	}
+
 	arriving := plan.sumByDestination()
 	for _, t := range plan.Transfers {
 		size := arriving[t.To]
@@ -170,10 +190,17 @@ func (s *Service) noteExceededLimits(ctx context.Context, plan *Plan) error {
 		case arguments.RulesOf(t.into).Refuse:
 			plan.Notes = append(plan.Notes, problem+", so these wait in the trash until it has room")
 		default:
-			plan.Notes = append(plan.Notes, problem+", beginning with those that it has now, and the trash does not keep them")
+			plan.Notes = append(plan.Notes, problem+", and the trash does not keep them")
 		}
 	}
 	return nil
+}
+
+func (plan *Plan) size() (sum Size) {
+	for _, t := range plan.Transfers {
+		sum.add(t.Size)
+	}
+	return sum
 }
 
 // sumByDestination returns the size that arrives in each queue. With --to, several parts have one destination.

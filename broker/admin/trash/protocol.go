@@ -1,6 +1,8 @@
 package trash
 
 import (
+	"math"
+
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -116,6 +118,9 @@ func ReadRequest(p *fields.Reader) Request {
 	}
 	return r
 }
+
+// PendingEntry is the Entry of an empty Set that stands for the sets which a deleted queue may still get.
+const PendingEntry mq.TrashID = math.MaxUint64
 
 // Size is the amount of some messages. The bytes are estimates if they are on disk.
 type Size struct {

@@ -24,8 +24,8 @@ type ReplayOptions struct {
 type Replay struct {
 	Queue, Into *meta.Queue
 	Size
-	// Period is when the messages were acknowledged. It can exceed the requested one, because neighbouring
-	// acknowledgements share one record of their times.
+	// Period is when the messages were acknowledged. It exceeds the requested one only if the queue has had to
+	// merge their times.
 	Period queue.Period
 	// ID is set once the replay has started.
 	ID uint64
@@ -83,11 +83,13 @@ func (r *Replay) checkQueues(vhost, name, to string) error {
 }
 
 func (s *Service) checkReplayLimits(ctx context.Context, r *Replay) error {
-	problem, err := s.findLengthProblem(ctx, r.Into, r.Size)
-	if problem == "" && arguments.MessageTTL(r.Into) == 0 {
-		problem = fmt.Sprintf("the message TTL of 0 of queue '%s' would drop the copies", r.Into.Name)
+	arrival := Arrival{Size: r.Size, TTLMs: arguments.MessageTTL(r.Queue), MustStay: true}
+	if arrival.TTLMs == 0 { // copies arrive faster than a consumer takes them
+		arrival.TTLMs = 1
 	}
 
+	problem, err := s.findProblem(ctx, r.Into, arrival)
+	problem = cmp.Or(problem, s.findQuotaProblem(r.Into.VHost, r.Size))
 	if err != nil || problem == "" {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/metadata"
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/broker/topology"
 	"warren/fsm/meta"
@@ -45,6 +46,7 @@ type Options struct {
 	NowMs    func() int64
 	Log      *slog.Logger
 	Groups   func() []Group // this node's replicas
+	Quotas   func() map[string]blocking.Quota
 	// Erased, if set, is told what this node has had erased before its time. It must not block.
 	Erased func(Erasure)
 

@@ -1,6 +1,6 @@
 // Package keyorder tracks which messages of a queue wait for an earlier message with the same key.
 //
-// A Window holds the keyed messages that a leader has examined and that are still in the queue. The oldest
+// A Window holds the keyed messages that a leader has examined and that are still in the queue. The first
 // message of each key is that key's head, and the others wait. A Window depends only on the messages in it,
 // so a new leader rebuilds it by examining the queue from its start. It knows nothing of consumers, and has
 // no locks.
@@ -33,7 +33,8 @@ const compactMin = 32
 
 // Window is a set of messages, each linked to its neighbours with the same key. The zero value is empty.
 type Window struct {
-	entries      []entry        // by ascending seq
+	entries      []entry // entries[:split] and entries[split:] are each by ascending seq
+	split        int
 	tails        map[Key]mq.Seq // the newest message of each key; never ranged over
 	nRemoved     int
 	nWaiting     int
@@ -55,15 +56,20 @@ func (w *Window) Len() int { return len(w.entries) - w.nRemoved }
 // Waiting returns the number and the total size of the messages that wait.
 func (w *Window) Waiting() (messages int, bytes int64) { return w.nWaiting, w.waitingBytes }
 
-// Add adds a message, and reports whether it is the head of its key. seq must exceed all earlier ones.
+// Add adds a message, and reports whether it is the head of its key. seq must exceed all earlier ones,
+// except that the seqs may start again once.
 func (w *Window) Add(seq mq.Seq, key Key, bytes int) (isHead bool) {
 	if w.tails == nil {
 		w.tails = map[Key]mq.Seq{}
 	}
+	if n := len(w.entries); n > 0 && seq < w.entries[n-1].seq {
+		w.split = n
+	}
+
 	prev := w.tails[key]
 	w.tails[key] = seq
 	if prev != 0 {
-		w.entries[w.search(prev)].next = seq
+		w.find(prev).next = seq
 		w.nWaiting++
 		w.waitingBytes += int64(bytes)
 	}
@@ -73,23 +79,26 @@ func (w *Window) Add(seq mq.Seq, key Key, bytes int) (isHead bool) {
 
 // Waits reports whether seq is in the window, behind another message of its key.
 func (w *Window) Waits(seq mq.Seq) bool {
-	i := w.search(seq)
-	return i < len(w.entries) && w.entries[i].seq == seq && w.entries[i].prev != 0
+	e := w.find(seq)
+	return e != nil && e.prev != 0
 }
 
 // SetPinned sets whether Remove skips a message. It ignores a seq that is not in the window.
 func (w *Window) SetPinned(seq mq.Seq, pinned bool) {
-	if i := w.search(seq); i < len(w.entries) && w.entries[i].seq == seq {
-		w.entries[i].pinned = pinned
+	if e := w.find(seq); e != nil {
+		e.pinned = pinned
 	}
 }
 
 // Remove removes the messages first..last that are not pinned, and calls onHead for each later message that becomes
 // a head.
 func (w *Window) Remove(first, last mq.Seq, onHead func(mq.Seq)) {
-	for i := w.search(first); i < len(w.entries) && w.entries[i].seq <= last; i++ {
-		if e := &w.entries[i]; !e.removed && !e.pinned {
-			if head := w.unlink(e); head > last {
+	for _, part := range w.parts() {
+		for i := search(part, first); i < len(part) && part[i].seq <= last; i++ {
+			if part[i].removed || part[i].pinned {
+				continue
+			}
+			if head := w.unlink(&part[i]); head > last || head != 0 && head < first {
 				onHead(head)
 			}
 		}
@@ -102,12 +111,12 @@ func (w *Window) Remove(first, last mq.Seq, onHead func(mq.Seq)) {
 // unlink removes an entry from its key's list. It returns the message that becomes a head, or 0.
 func (w *Window) unlink(e *entry) (head mq.Seq) {
 	if e.prev != 0 {
-		w.entries[w.search(e.prev)].next = e.next
+		w.find(e.prev).next = e.next
 		w.uncountWaiting(e)
 	}
 	switch {
 	case e.next != 0:
-		next := &w.entries[w.search(e.next)]
+		next := w.find(e.next)
 		if next.prev = e.prev; e.prev == 0 {
 			w.uncountWaiting(next)
 			head = next.seq
@@ -129,6 +138,11 @@ func (w *Window) uncountWaiting(e *entry) {
 
 // compact drops the removed entries, and frees the memory of a window that has shrunk.
 func (w *Window) compact() {
+	for _, e := range w.entries[:w.split] {
+		if e.removed {
+			w.split--
+		}
+	}
 	w.entries, w.nRemoved = slices.DeleteFunc(w.entries, func(e entry) bool { return e.removed }), 0
 	if cap(w.entries) <= 4*max(len(w.entries), compactMin) {
 		return
@@ -140,11 +154,23 @@ func (w *Window) compact() {
 	}
 }
 
+func (w *Window) parts() [2][]entry { return [2][]entry{w.entries[:w.split], w.entries[w.split:]} }
+
+// find returns the entry of seq, or nil.
+func (w *Window) find(seq mq.Seq) *entry {
+	for _, part := range w.parts() {
+		if i := search(part, seq); i < len(part) && part[i].seq == seq {
+			return &part[i]
+		}
+	}
+	return nil
+}
+
 // search returns the index of the first entry at or after seq.
-func (w *Window) search(seq mq.Seq) int {
-	low, high := 0, len(w.entries)
+func search(entries []entry, seq mq.Seq) int {
+	low, high := 0, len(entries)
 	for low < high {
-		if mid := int(uint(low+high) >> 1); w.entries[mid].seq < seq {
+		if mid := int(uint(low+high) >> 1); entries[mid].seq < seq {
 			low = mid + 1
 		} else {
 			high = mid
@@ -167,7 +193,7 @@ func (w *Window) Blockers() (oldest, largest Blocker) {
 			continue
 		}
 		b := Blocker{Head: e.seq}
-		for ; e.next != 0; e = &w.entries[w.search(e.next)] {
+		for ; e.next != 0; e = w.find(e.next) {
 			b.Waiting++
 		}
 		if oldest.Head == 0 {

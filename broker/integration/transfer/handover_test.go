@@ -420,8 +420,8 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		brokertest.AdvanceTime(time.Minute)
 		s.WantReady(t, "dead", 0)
-		if h.Nodes[0].State(t, 1).Queue(id) != nil {
-			t.Error("the group still has the deleted queue")
+		if q := h.Nodes[0].State(t, 1).Queue(id); q == nil || q.Count() != 0 || !q.HasKept() {
+			t.Error("the deleted queue has not given its dead letter up to the trash")
 		}
 	})
 }

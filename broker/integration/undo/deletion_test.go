@@ -81,7 +81,7 @@ func TestMessagesJoinAQueueThatWasDeclaredAgain(t *testing.T) {
 		s.PublishAll(t, "", "q", "new")
 
 		h.Nodes[0].MustUndo(t, h.Nodes[0].OnlyEntry(t, trash.DeletedQueue, 10), trash.UndoOptions{})
-		wantQueue(t, s, "q", slices.Concat([]string{"new"}, want))
+		wantQueue(t, s, "q", slices.Concat(want, []string{"new"}))
 	})
 }
 

@@ -97,17 +97,13 @@ func TestRetentionOfZeroErasesAtOnce(t *testing.T) {
 	})
 }
 
-func TestUpgradedClusterKeepsNothing(t *testing.T) {
-	for name, op := range removals {
-		t.Run(name, func(t *testing.T) {
-			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
-				h.MustPropose(t, meta.SettingDelete{Name: meta.TrashRetentionSetting}) // old data has no retention
-				s, _ := fill(t, h, 10)
-				s.MustChange(t, op)
-				wantNothingKept(t, h)
-			})
-		})
-	}
+func TestUpgradedClusterHasTheTrash(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		h.MustPropose(t, meta.SettingDelete{Name: meta.TrashRetentionSetting}) // old data has no retention
+		s, _ := fill(t, h, 10)
+		s.MustChange(t, deleteQ)
+		h.Nodes[0].OnlyEntry(t, trash.DeletedQueue, 10)
+	})
 }
 
 func TestPermanentDeletionOfAVHostErasesItsOlderEntries(t *testing.T) {

@@ -140,3 +140,36 @@ func TestAnEntryThatIsBeingUndoneDoesNotGiveWay(t *testing.T) {
 		})
 	}
 }
+
+func TestSmallRecurringEntryGivesWayInItsTurn(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		removeInTurn(t, h, "a")
+		s, _ := fill(t, h, 1, "x-delivery-limit", int64(0))
+		s.MustSettle(t, mq.Fail, s.MustGet(t, "q"))
+		brokertest.AdvanceTime(time.Second)
+
+		giveWay(t, h.Nodes[0], h.Nodes[0].Trash().KeptBytes()-1)
+		wantTrashOf(t, h, "q")
+	})
+}
+
+func TestWhatJoinsAnEntryDuringItsUndoGivesWay(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s, _ := fill(t, h, 3, "x-delivery-limit", int64(0))
+		s.MustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.RejectPublishArgs(0)})
+		giveUp := func() {
+			s.MustSettle(t, mq.Fail, s.MustGet(t, "q"))
+			brokertest.AdvanceTime(time.Second)
+		}
+
+		giveUp()
+		if err := h.Nodes[0].StartUndo(t, h.Nodes[0].OnlyEntry(t, trash.DeliveryLimit, 1), trash.UndoOptions{To: "full", Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		giveUp()
+		giveUp()
+
+		giveWay(t, h.Nodes[0], 0)
+		h.Nodes[0].OnlyEntry(t, trash.DeliveryLimit, 1)
+	})
+}

@@ -25,7 +25,7 @@ func TestPurgedMessagesReturnOnceAndInOrder(t *testing.T) {
 
 		h.Nodes[2].MustUndo(t, h.Nodes[1].OnlyEntry(t, trash.Purge, 10_000), trash.UndoOptions{})
 
-		wantQueue(t, s, "q", slices.Concat([]string{"later"}, want))
+		wantQueue(t, s, "q", slices.Concat(want, []string{"later"}))
 		wantNothingKept(t, h)
 	})
 }
@@ -125,7 +125,7 @@ func TestKeptMessagesMoveWithTheirQueue(t *testing.T) {
 			}
 			h.Nodes[0].MustUndo(t, h.Nodes[0].OnlyEntry(t, trash.Purge, 3000), trash.UndoOptions{})
 
-			wantQueue(t, s, "q", slices.Concat(later, want))
+			wantQueue(t, s, "q", slices.Concat(want, later))
 			wantNothingKept(t, h)
 		})
 	}

@@ -108,3 +108,21 @@ func TestTransientQueueRefusesToKeepAcknowledged(t *testing.T) {
 		brokertest.WantCode(t, err, mq.PreconditionFailed, "must be durable")
 	})
 }
+
+func TestReplayHasExactlyTheMessagesOfItsPeriod(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s, want := fill(t, h, 1000, queuearg.KeepAcknowledged, "1h")
+		var before []time.Time
+		for range want {
+			before = append(before, time.Now())
+			s.MustSettle(t, mq.Ack, s.MustGet(t, "q"))
+			brokertest.AdvanceTime(300 * time.Millisecond)
+		}
+		restoreReplicas(h, h.GroupOf("q"))
+
+		for _, first := range []int{1, 2, 3, 500} {
+			h.Nodes[1].MustReplay(t, "q", trash.ReplayOptions{Since: before[first], Until: before[first+2].Add(-time.Millisecond)})
+			wantQueue(t, s, "q", want[first:first+2])
+		}
+	})
+}

@@ -41,6 +41,9 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
 		m := restoredMessage(q, sourceID, &messages[i])
 		m.NowMs = c.nowMs()
+		if c.meta.View().Level() < meta.LevelUndoneFirst {
+			m.Flags &^= queue.Undone
+		}
 		return m
 	})
 	if err != nil {
@@ -118,7 +121,7 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 
 func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: stored.Flags &^ (queue.Refusable | queue.WaitsInLine | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
+		Flags: stored.Flags &^ (queue.Refusable | queue.WaitsInLine), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
 		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))

@@ -19,6 +19,9 @@ type Priorities struct {
 	Max             uint8 // the highest priority; 0 disables priorities
 	defaultPriority uint8 // for messages without a priority
 	isAmbiguous     bool  // without its argument, the queue would have as many ranks, but another default
+
+	// UndoneFirst gives each priority a second rank, for the messages that an undo has brought back. No argument sets it.
+	UndoneFirst bool
 }
 
 func prioritiesOf(q *meta.Queue) Priorities {
@@ -35,16 +38,32 @@ func prioritiesOf(q *meta.Queue) Priorities {
 // MarkCount returns the number of high-water marks that a queue stores if they differ by rank, or 0 if they must not. It
 // differs for any two Priorities that one queue can have, unless it is 0.
 func (r Priorities) MarkCount() int {
-	if r.Max == 0 || r.isAmbiguous {
+	if r.Max == 0 || r.isAmbiguous || r.UndoneFirst {
 		return 0
 	}
 	return int(r.Max) + 1
 }
 
-// Rank returns a message's dispatch rank: the distance of its priority from the highest.
-func (r Priorities) Rank(flags, priority uint8) uint8 {
+// Ranks returns the number of ranks.
+func (r Priorities) Ranks() int {
+	if r.UndoneFirst {
+		return 2 * (int(r.Max) + 1)
+	}
+	return int(r.Max) + 1
+}
+
+// Rank returns a message's dispatch rank. It grows with the distance of its priority from the highest.
+func (r Priorities) Rank(flags, priority uint8) uint16 {
 	if !queue.HasPriority(flags, priority) {
 		priority = r.defaultPriority
 	}
-	return r.Max - min(priority, r.Max)
+
+	distance := uint16(r.Max - min(priority, r.Max))
+	switch {
+	case !r.UndoneFirst:
+		return distance
+	case flags&queue.Undone != 0:
+		return 2 * distance
+	}
+	return 2*distance + 1
 }

@@ -172,7 +172,7 @@ management.hsts.policy = max-age=60
 management.public.listen = 15680
 `, nil)
 	want := api.Restrictions{
-		MetricsLogin: true, NoPasswords: true, SessionTimeout: 15 * time.Minute, NoOperatorPolicyChanges: true, NoReplicaOperations: true, JSONExtension: true, HideAllow: true,
+		MetricsLogin: true, MetricNamesLogin: true, NoPasswords: true, SessionTimeout: 15 * time.Minute, NoOperatorPolicyChanges: true, NoReplicaOperations: true, JSONExtension: true, HideAllow: true,
 		Headers: map[string]string{"Content-Security-Policy": "default-src 'self'; object-src 'none'", "Strict-Transport-Security": "max-age=60"},
 	}
 	if err != nil || !reflect.DeepEqual(c.Restrictions, want) || c.PublicHTTPListen != ":15680" {

@@ -376,7 +376,7 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 		{"move_messages -q --delete --search false q", 0, "0 messages processed"},
 		{"move_messages -q --delete --search '' q", 64, "Error:\n--search must not be empty"},
 		{"list_messages -s --search false q", 0, ""},
-		{"move_messages -q --to-exchange amq.topic --routing-key r.x --copy --positions 3 q", 0, "1 message processed"},
+		{"move_messages -q --to-exchange amq.topic --routing-key r.x --copy --force --positions 3 q", 0, "1 message processed"},
 		{"move_messages -q --delete --positions 3 q", 0, "1 message processed"},
 		{"move_messages -q --to-origin q", 0, "0 messages processed, 1 remains in the queue: a message is not a dead letter from another queue, so it has no origin to return to"},
 		{"cancel_move -q x", 65, "Error:\nThere is no move 'x'"},

@@ -100,7 +100,7 @@ func TestPreviewWarnsOfErasingAcknowledgedMessages(t *testing.T) {
 		nodetest.Declare(t, ch, "a")
 		n.ExpectCtl("", "set_policy", "keep", ".*", `{"keep-acknowledged":"2h"}`)
 
-		for definition, warns := range map[string]bool{`{"max-length":5}`: true, `{"keep-acknowledged":"1s"}`: true, `{"keep-acknowledged":"3h"}`: false} {
+		for definition, warns := range map[string]bool{`{"max-length":5}`: false, `{"keep-acknowledged":"1s"}`: true, `{"keep-acknowledged":"3h"}`: false} {
 			var reply api.Reply
 			request := api.Request{Verb: "preview_policy", VHost: "/", Args: []string{"other", ".*", definition}, Options: map[string]string{"priority": "1"}}
 			n.API("guest").Decode(t, 200, "POST", api.ControlPath, request, &reply)

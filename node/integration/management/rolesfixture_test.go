@@ -108,6 +108,7 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
 	cfg.Stream.Listen, cfg.MQTT.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Restrictions.MetricNamesLogin = true
 	b := &rolesFixture{nodetest.Start(t, cfg).AwaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
 	b.populate(primaryScope())
 	b.populate(secondaryScope())

@@ -53,7 +53,7 @@ func TestUndoSendsDeadLettersOnOnceTheyHaveADestination(t *testing.T) {
 		s.fill("jobs", 3, deadLettersTo("", "failed"))
 		s.reject("jobs", 3, false)
 		id := s.awaitKind("no_destination", 3)
-		s.wantRefusal("", "undo "+id, "3 messages have no destination")
+		s.wantRefusal("", "undo "+id, "3 messages reach no queue")
 
 		s.fill("failed", 0, nil)
 		s.ctl("undo " + id)
@@ -227,4 +227,45 @@ func TestMoveRefusesToOverflowItsDestination(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUndoSendsDeadLettersOnBehindManyWithoutADestination(t *testing.T) {
+	const unroutable = 5000
+	withSite(t, func(t *testing.T, s *site) {
+		s.fill("failed", 0, nil)
+		s.fill("jobs", 0, amqp091.Table{"x-message-ttl": 0, "x-dead-letter-exchange": "amq.headers"})
+		s.send("jobs", amqp091.Publishing{}, numbers(1, unroutable)...)
+		s.send("jobs", amqp091.Publishing{Headers: amqp091.Table{"kind": "wanted"}}, "last")
+		id := s.awaitKind("no_destination", unroutable+1)
+
+		nodetest.MustSucceed(t, s.ch.QueueBind("failed", "", "amq.headers", false, amqp091.Table{"kind": "wanted"}))
+		s.wantRefusal("", "undo "+id, "5000 messages reach no queue")
+		s.wantBodies("failed", []string{"last"})
+	})
+}
+
+func TestUndoneDeletionKeepsWhatItsQueueGivesUpLater(t *testing.T) {
+	const letters = 100
+	withSite(t, func(t *testing.T, s *site) {
+		s.fill("full", 0, amqp091.Table{"x-max-length": 0, "x-overflow": "reject-publish"})
+		s.fill("jobs", letters, deadLettersTo("", "full"))
+		s.reject("jobs", letters, false)
+		nodetest.PassTime(t, time.Second)
+		s.ctl("undo " + s.remove("delete_queue jobs"))
+		nodetest.PassTime(t, 5*time.Second)
+
+		s.ctl("delete_queue --permanent full")
+		s.awaitKind("no_destination", letters)
+	})
+}
+
+func TestLoweredTTLLeavesEarlierMessagesTheirOwn(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.ctl(`set_policy ttl ^jobs$ {"message-ttl":3600000}`)
+		s.fill("jobs", 2, nil)
+		s.ctl(`set_policy ttl ^jobs$ {"message-ttl":1000}`)
+
+		nodetest.PassTime(t, time.Minute)
+		s.wantBodies("jobs", numbers(1, 2))
+	})
 }

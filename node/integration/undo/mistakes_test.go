@@ -20,12 +20,11 @@ func TestRemovalsByCtlAreUndone(t *testing.T) {
 	for _, tt := range []struct {
 		line, what string
 		messages   int
-		want       [][]string
 	}{
-		{"purge_queue q", "purge", 5, [][]string{numbers(1, 5)}},
-		{"delete_queue q", "deleted_queue", 5, [][]string{numbers(1, 5)}},
-		{"delete_queue --if-unused q", "deleted_queue", 5, [][]string{numbers(1, 5)}},
-		{"move_messages --delete --positions=1,2 q", "deleted_messages", 2, [][]string{numbers(3, 5), numbers(1, 2)}},
+		{"purge_queue q", "purge", 5},
+		{"delete_queue q", "deleted_queue", 5},
+		{"delete_queue --if-unused q", "deleted_queue", 5},
+		{"move_messages --delete --positions=1,2 q", "deleted_messages", 2},
 	} {
 		t.Run(tt.line, func(t *testing.T) {
 			withSite(t, func(t *testing.T, s *site) {
@@ -42,7 +41,7 @@ func TestRemovalsByCtlAreUndone(t *testing.T) {
 
 				s.wantOutput("undo "+id, fmt.Sprintf("Brought back %d messages", tt.messages))
 				s.wantRefusal("", "undo "+id, "no entry")
-				s.wantBodies("q", tt.want...)
+				s.wantBodies("q", numbers(1, 5))
 			})
 		})
 	}
@@ -73,7 +72,7 @@ func TestDropsOfAPolicyReturnOnceItIsLifted(t *testing.T) {
 				s.wantRefusal("", "undo "+id, "max-length 2")
 				s.ctl(tt.clear)
 				s.ctl("undo " + id)
-				s.wantBodies("q", numbers(4, 5), numbers(1, 3))
+				s.wantBodies("q", numbers(1, 5))
 			})
 		})
 	}

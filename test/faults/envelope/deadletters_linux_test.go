@@ -2,6 +2,7 @@ package envelope
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,7 +25,7 @@ const (
 	healthyQueue = "healthy"
 )
 
-// letterRun is a cluster whose queue "source" dead-letters to its full queues in turn.
+// letterRun is a cluster whose queue "source" dead-letters to its full queues in turn, or to none.
 type letterRun struct {
 	*testing.T
 	cluster *harness.Cluster
@@ -49,6 +50,12 @@ func TestMillionWaitingDeadLetters(t *testing.T) {
 		r.phase("failing over", r.killSourceLeader)
 		r.phase("draining", r.drain)
 	})
+	t.Run("without a destination", func(t *testing.T) {
+		r := startLetterRun(t)
+		r.phase("rejecting", r.rejectAll)
+		r.phase("undoing", r.undoGivenUp)
+		r.phase("reading", func() { r.read(healthyQueue, 0, 1) })
+	})
 }
 
 func startLetterRun(t *testing.T, full ...string) *letterRun {
@@ -63,7 +70,11 @@ func startLetterRun(t *testing.T, full ...string) *letterRun {
 	watcher.Go(func() { r.watchMemory(t.Context()) })
 	t.Cleanup(watcher.Wait)
 	ch := r.channel()
-	_, err := ch.QueueDeclare("source", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "amq.topic", "x-dead-letter-strategy": "at-least-once"})
+	args := amqp091.Table{"x-dead-letter-exchange": "amq.topic"}
+	if len(full) > 0 {
+		args["x-dead-letter-strategy"] = "at-least-once"
+	}
+	_, err := ch.QueueDeclare("source", true, false, false, false, args)
 	r.must(err)
 	r.must(ch.QueueBind("source", "", "amq.fanout", false, nil))
 	for _, queue := range full {
@@ -137,12 +148,35 @@ func (r *letterRun) receiveWindow(deliveries <-chan amqp091.Delivery, first, ste
 
 func (r *letterRun) rejectAll() {
 	publisher, deliveries := r.channel(), r.consume(r.channel(), "source")
+	keys := r.full
+	if len(keys) == 0 {
+		keys = []string{"unbound"}
+	}
+
 	for first := 0; first < waitingLetters; first += letterWindow {
 		for n := first; n < first+letterWindow; n++ {
-			r.must(publisher.Publish("amq.fanout", r.full[n%len(r.full)], false, false, amqp091.Publishing{Body: []byte(strconv.Itoa(n))}))
+			r.must(publisher.Publish("amq.fanout", keys[n%len(keys)], false, false, amqp091.Publishing{Body: []byte(strconv.Itoa(n))}))
 		}
 		r.must(r.receiveWindow(deliveries, first, 1).Nack(true, false))
 	}
+}
+
+// undoGivenUp requires that all dead letters are in one entry of the trash, and sends them to a new queue.
+func (r *letterRun) undoGivenUp() {
+	var entries []struct {
+		ID       string
+		Messages int
+	}
+	harness.Await(r, "the trash has all dead letters", func() bool {
+		listing, err := r.cluster.Node(1).Ctl("list_trash", "--formatter", "json")
+		r.must(err)
+		r.must(json.Unmarshal([]byte(listing), &entries))
+		return len(entries) == 1 && entries[0].Messages == waitingLetters
+	}, func() string { return fmt.Sprintf("%+v", entries) })
+	r.cluster.WaitReady()
+
+	r.declareDestination(healthyQueue, "#", nil)
+	r.cluster.Node(1).MustCtl("undo", entries[0].ID)
 }
 
 func (r *letterRun) awaitAllWaiting(node int) {

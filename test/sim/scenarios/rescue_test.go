@@ -50,7 +50,7 @@ func (f *fixture) rescueUntil(file []byte, afterPiece func() error) error {
 	definitions := must(plan.RescueDefinitions(nil, nil))
 	f.Do("POST", api.ControlPath, api.Request{Verb: "restore", VHost: "/", Args: []string{string(definitions)}, Seconds: 60}, nil)
 	return plan.EachPiece(bytes.NewReader(file), func(*backup.Queue) bool { return true }, func(_ *backup.Queue, p *backup.Piece) (bool, error) {
-		_, err := f.postBytes(plan.UploadPath(), p.Bytes())
+		_, err := f.postBytes(plan.UploadPath(true), p.Bytes())
 		return true, errors.Join(err, afterPiece())
 	})
 }

@@ -94,7 +94,7 @@ func (d *Driver) restore(node int, r *history.Request) error {
 		return q.VHost == d.name && q.Kind != backup.KindStream
 	}
 	return plan.EachPiece(bytes.NewReader(b.file), isSelected, func(q *backup.Queue, p *backup.Piece) (bool, error) {
-		response, err := post(plan.UploadPath(), p.Bytes())
+		response, err := post(plan.UploadPath(true), p.Bytes())
 		if err != nil {
 			return false, err
 		}

@@ -53,7 +53,7 @@ func (w *workload) restoreBackup(side int, file []byte) error {
 	}
 	isWanted := func(q *backup.Queue) bool { return q.VHost == vhost && model.IsRescued(q.Name) }
 	return plan.EachPiece(bytes.NewReader(file), isWanted, func(_ *backup.Queue, p *backup.Piece) (bool, error) {
-		_, err := post(plan.UploadPath(), p.Bytes())
+		_, err := post(plan.UploadPath(true), p.Bytes())
 		return err == nil, err
 	})
 }
