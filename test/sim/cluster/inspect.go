@@ -23,17 +23,17 @@ const (
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
 // when all queues are empty or deleted. c may have copied the leftovers of a fault in one of the others.
 func (c *Cluster) Inspect(others ...*Cluster) []string {
-	c.awaitZeros(zeroMetrics(), others...)
+	c.awaitZeros(zeroMetrics(), c.EmptyTrash, others...) // a deleted queue may still give up its waiting dead letters
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.violations)
 }
 
 // InspectDisks requires that no node stores a message, even one that is paged out. Inspect returns its violations.
-func (c *Cluster) InspectDisks() { c.awaitZeros([]string{"warren_stored_bytes"}) }
+func (c *Cluster) InspectDisks() { c.awaitZeros([]string{"warren_stored_bytes"}, func() {}) }
 
-// awaitZeros reports the series that do not become 0 on all members.
-func (c *Cluster) awaitZeros(names []string, others ...*Cluster) {
+// awaitZeros reports the series that do not become 0 on all members. It calls help while that takes long.
+func (c *Cluster) awaitZeros(names []string, help func(), others ...*Cluster) {
 	deadline := time.Now().Add(memoryReleaseTimeout)
 	wasDisturbed := func(x *Cluster) bool { return len(x.Disturbances()) > 0 }
 	if wasDisturbed(c) || slices.ContainsFunc(others, wasDisturbed) {
@@ -42,6 +42,9 @@ func (c *Cluster) awaitZeros(names []string, others ...*Cluster) {
 	for _, m := range c.currentMembers() {
 		problems := c.inspectMetrics(m, names)
 		for pause := pollInterval; len(problems) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, memoryReleaseTimeout) {
+			if pause >= time.Second {
+				help()
+			}
 			problems = c.inspectMetrics(m, names)
 		}
 		for _, text := range problems {

@@ -54,6 +54,11 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 			result.Add(progressProperty, err.Error())
 		}
 	}
+	if ok {
+		for _, text := range w.checkGivenUp() {
+			result.Add(givenUpProperty, text)
+		}
+	}
 	ok = ok && All(workloads, Workload.Verify)
 	All(workloads, func(workload Workload) bool {
 		workload.TearDown(ok)

@@ -124,6 +124,7 @@ func (w *workload) Verify() bool {
 		if len(w.world.Clusters) > 0 { // RabbitMQ's statistics lag by seconds
 			p.driver.recordLosses(p.driver.broker.Node(1))
 			p.driver.recordDepths()
+			p.driver.recordKeptExpired(w.world)
 		}
 		p.violations = p.replay()
 		if len(p.violations) == 0 {

@@ -262,11 +262,13 @@ type Listing struct {
 // Depth is what the HTTP API reported about a queue.
 type Depth struct {
 	Span
-	Queue          string
-	Ready, Unacked int
-	Removals       *Removals // nil if the API reported none
-	Durable        bool
-	Arguments      ops.Table
+	Queue              string
+	Ready, Unacked     int
+	Removals           *Removals // nil if the API reported none
+	Name               string    // as the broker knows the queue
+	Durable, Exclusive bool
+	Arguments          ops.Table
+	KeptExpired        *int // the expired messages that the trash had afterwards; nil if that is unknown
 }
 
 // Removals holds the counters of a queue.

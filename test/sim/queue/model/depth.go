@@ -18,6 +18,7 @@ func (m *model) checkDepths() {
 		if d.Removals != nil {
 			m.checkRemovals(d)
 			m.checkLosses(d)
+			m.checkExpiredAreKept(d)
 		}
 	}
 }
@@ -112,6 +113,25 @@ func (m *model) checkRemovals(d history.Depth) {
 	certain, possible := m.countAcknowledgements(d)
 	if count := d.Removals.Reasons["acknowledged"]; count < certain || count > possible {
 		m.addViolation(Obligation, "%s counted %d acknowledgements at %v, and had %d to %d", d.Queue, count, d.From, certain, possible)
+	}
+}
+
+// checkExpiredAreKept checks that the trash has the messages that have expired when their queue no longer had a TTL.
+func (m *model) checkExpiredAreKept(d history.Depth) {
+	if d.KeptExpired == nil {
+		return
+	}
+
+	forGood := 0
+	for _, s := range m.staysByQueue[d.Queue] {
+		mayApply := s.content.ttl > 0 || s.restored || m.mayHaveSetting(d.Queue, since(s.earliestExpiry), hasArgument("x-message-ttl"))
+		if s.earliestExpiry <= d.To && mayApply {
+			forGood++
+		}
+	}
+
+	if expired := d.Removals.Reasons["expired"]; expired > forGood+*d.KeptExpired {
+		m.addViolation(Conservation, "%s counted %d expired messages, but a TTL applied to at most %d, and the trash has %d", d.Queue, expired, forGood, *d.KeptExpired)
 	}
 }
 

@@ -63,15 +63,15 @@ func (p *program) publish(step ops.Step) {
 func send(s *remote.Session, m *model.Message) {
 	method := wire.BasicPublish{RoutingKey: []byte(m.Queue), Mandatory: true}
 	properties := basic.Properties{
-		Present:      basic.HasMessageID | basic.HasDeliveryMode | basic.HasPriority,
+		Present:      basic.HasMessageID | basic.HasDeliveryMode | basic.HasPriority | basic.HasHeaders,
 		MessageID:    strconv.Itoa(m.ID),
 		DeliveryMode: 2,
 		Priority:     uint8(m.Priority),
+		Headers:      mq.Table{{Key: keyHeader, Value: int64(m.Priority)}},
 	}
 	if m.Queue == ops.Delayed {
 		method = wire.BasicPublish{Exchange: []byte(ops.Delayed)}
-		properties.Present |= basic.HasHeaders
-		properties.Headers = mq.Table{{Key: "x-delay", Value: m.Delay.Milliseconds()}}
+		properties.Headers = append(properties.Headers, mq.Field{Key: "x-delay", Value: m.Delay.Milliseconds()})
 	}
 
 	frames := wire.AppendMethod(nil, 1, method)

@@ -13,6 +13,7 @@ import (
 const (
 	narrowLength = 3
 	priorityMax  = 2
+	keyHeader    = "key"
 )
 
 // declare creates whatever is missing of the vhost.
@@ -62,7 +63,10 @@ func (p *program) argumentsOf(queue string) (arguments mq.Table) {
 	}
 
 	spec, isWork := p.history.Program, ops.IsWorkQueue(queue)
-	addIf(isWork && spec.Priorities, "x-max-priority", int64(priorityMax))
+	addIf(isWork && spec.Priorities && !spec.ByKey, "x-max-priority", int64(priorityMax))
+	addIf(isWork && spec.ByKey, "x-group-header", keyHeader)
+	addIf(queue == ops.Dead && spec.IsDeadFull, "x-max-length", int64(1))
+	addIf(queue == ops.Dead && spec.IsDeadFull, "x-overflow", "reject-publish")
 	addIf(isWork && spec.DeadLetters, "x-dead-letter-exchange", "")
 	addIf(isWork && spec.DeadLetters, "x-dead-letter-routing-key", ops.Dead)
 	addIf(isWork && spec.Keeping == ops.ByArgument, "x-keep-acknowledged", p.keepTime())

@@ -12,7 +12,7 @@ import (
 // What the broker gives up must be in the trash. All such removals of one kind from one queue share an entry.
 
 func (r *removal) recurs() bool {
-	return r.op == ops.Take || r.op == ops.TTL || r.kind == deliveryLimit || r.kind == noDestination
+	return r.op == ops.Take || r.op == ops.TTL || r.kind == deliveryLimit || r.kind == noDestination || r.kind == noRoom
 }
 
 // listGivenUp needs the removals of the commands.
@@ -46,14 +46,20 @@ func (c *checker) mayOutlastTTL(r *removal, all []*removal) bool {
 	return lasted >= ops.TTLMs*time.Millisecond || c.hasFault(r.Span) || slices.ContainsFunc(all, prolongs)
 }
 
-// handOverOrGiveUp is handOver for a dead letter or a delayed message, which an undo sends on if it had no destination.
+// handOverOrGiveUp is handOver for a dead letter or a delayed message, which an undo sends on if it had no
+// destination, or no room there.
 func (c *checker) handOverOrGiveUp(x *instance, from, into string, cause any, arrival timeline.Span) {
+	kind := noDestination
+	if c.Program.IsDeadFull { // it waits for a consumer
+		kind, arrival.To = noRoom, Never
+	}
+
 	c.handOver(x, into, cause, arrival)
-	if !c.isDeleted(into, span(0, arrival.To)) && !c.mayLackDeclarations(arrival) {
+	if kind == noDestination && !c.isDeleted(into, span(0, arrival.To)) && !c.mayLackDeclarations(arrival) {
 		return
 	}
 
-	r := &removal{Span: arrival, queue: from, kind: noDestination}
+	r := &removal{Span: arrival, queue: from, kind: kind}
 	x.mayBeLost = x.mayBeLost || c.mayErase(r, from, arrival.From)
 	x.mayBeDoubled = x.mayBeDoubled || c.losesDestinationAndLeader(into, arrival)
 

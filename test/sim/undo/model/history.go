@@ -91,6 +91,7 @@ const (
 	autoDeletedQueue = "auto_deleted_queue"
 	deliveryLimit    = "delivery_limit"
 	noDestination    = "no_destination"
+	noRoom           = "no_room"
 )
 
 // DeletedVHost is the kind of entry that DeleteVHost causes.

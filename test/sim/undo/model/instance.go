@@ -57,7 +57,6 @@ func (c *checker) addPublished(f *family) {
 func (c *checker) addReplayed(f *family, replay *Command) {
 	original := c.originals[f.message.ID]
 	period := span(replay.Period.From-c.timestampError(), min(replay.Period.To, replay.To)+c.timestampError())
-	period = c.widenByMergedAcks(replay, period)
 	arrival, into := c.arrivalOf(replay), cmp.Or(replay.Step.ToQueue, replay.Step.Queue)
 
 	for _, source := range []*family{original, f} {

@@ -9,9 +9,6 @@ import (
 	"warren/test/sim/undo/ops"
 )
 
-// mergedAcksMax bounds the "few messages from just outside the period" that a replay may include at each end.
-const mergedAcksMax = 8
-
 // markEvictions marks the purges that exceed a queue's entries: the smallest, and of those the oldest. It estimates
 // their sizes from the publishes, so it suits only queues that have no other steps.
 func (c *checker) markEvictions(queue string) {
@@ -50,36 +47,4 @@ func (c *checker) countPublishes(queue string, during timeline.Span) (n int) {
 		}
 	}
 	return n
-}
-
-// widenByMergedAcks adds to the period of a replay the acknowledgements that its queue may have merged with those in it.
-func (c *checker) widenByMergedAcks(replay *Command, period timeline.Span) timeline.Span {
-	var acks []timeline.Span
-	for _, d := range c.Deliveries {
-		if d.Settlement == ops.Ack && d.Consumer.Queue == replay.Step.Queue && d.Settled.From <= replay.To {
-			acks = append(acks, d.Settled)
-		}
-	}
-	if len(acks) <= ops.ExactAcks {
-		return period
-	}
-
-	// Acknowledgements that were committed together have one time.
-	var before, after []time.Duration
-	for _, ack := range acks {
-		if ack.To < period.From {
-			before = append(before, ack.From)
-		} else if ack.From > period.To {
-			after = append(after, ack.From)
-		}
-	}
-	before, after = slices.Compact(slices.Sorted(slices.Values(before))), slices.Compact(slices.Sorted(slices.Values(after)))
-
-	if len(before) > 0 {
-		period.From = before[max(0, len(before)-mergedAcksMax)]
-	}
-	if len(after) > 0 {
-		period.To = after[min(len(after), mergedAcksMax)-1]
-	}
-	return period
 }

@@ -49,27 +49,36 @@ func TestOldestOfTheSmallestEntriesIsEvicted(t *testing.T) {
 	}
 }
 
-func TestReplayAddsOnlyFewMergedAcks(t *testing.T) {
-	for _, c := range []struct {
-		acks, extra int
-		isValid     bool
-	}{
-		{ops.ExactAcks, 1, false},
-		{ops.ExactAcks + 1, mergedAcksMax, true},
-		{ops.ExactAcks + 1, mergedAcksMax + 1, false},
-	} {
-		b := &builder{History: History{Program: ops.Program{KeepMs: 3_600_000}, IsComplete: true}}
-		ids := b.publishMore(c.acks)
-		for _, id := range ids {
-			b.consume(Delivery{Settlement: ops.Ack}, id)
+func TestReplayAddsNoEarlierAcknowledgement(t *testing.T) {
+	b := &builder{History: History{Program: ops.Program{KeepMs: 3_600_000}, IsComplete: true}}
+	ids := b.publishMore(300)
+	for _, id := range ids {
+		b.consume(Delivery{Settlement: ops.Ack}, id)
+	}
+
+	replay := b.run(ops.Step{Op: ops.Replay, Queue: ops.First}, nil)
+	replay.Period.From = replay.From
+	b.consume(Delivery{Settlement: ops.Ack, IsCopy: true}, ids[len(ids)-1])
+
+	if len(Check(&b.History)) == 0 {
+		t.Error("a copy from before the period has passed")
+	}
+}
+
+func TestUndoneMessagesComeBeforeNewerOnes(t *testing.T) {
+	for _, isUndoneFirst := range []bool{true, false} {
+		b := &builder{History: History{Program: ops.Program{Queues: []string{ops.First}}, IsComplete: true}}
+		undone, e := b.publishMore(1), b.purge()
+		ids := slices.Concat(undone, b.publishMore(1))
+		b.undo(e)
+
+		if !isUndoneFirst {
+			slices.Reverse(ids)
 		}
+		b.consume(Delivery{Settlement: ops.Ack}, ids...)
 
-		replay := b.run(ops.Step{Op: ops.Replay, Queue: ops.First}, nil)
-		replay.Period.From = replay.From
-		b.consume(Delivery{Settlement: ops.Ack, IsCopy: true}, ids[c.acks-c.extra:]...)
-
-		if violations := Check(&b.History); (len(violations) == 0) != c.isValid {
-			t.Errorf("%+v: got %v", c, violations)
+		if violations := Check(&b.History); (len(violations) == 0) != isUndoneFirst {
+			t.Errorf("%v: got %v", ids, violations)
 		}
 	}
 }

@@ -68,6 +68,8 @@ func Check(h *History) []Violation {
 	}
 	c.checkOrder(c.originals)
 	c.checkOrder(c.copies)
+	c.checkUndoneFirst()
+	c.checkKeys()
 	return c.violations
 }
 

@@ -43,7 +43,8 @@ func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(c
 
 func (g *generator) drawProgram() {
 	p := &g.program
-	p.Priorities, p.DeadLetters = g.chance(0.4), g.chance(0.3)
+	p.Priorities, p.DeadLetters = g.chance(0.5), g.chance(0.3)
+	p.ByKey = p.Priorities && g.chance(0.4)
 	if g.chance(0.6) {
 		p.Keeping, p.KeepMs = pick(g, ByArgument, ByPolicy), pick(g, hourMs, hourMs, hourMs, 2000)
 	}
@@ -55,7 +56,9 @@ func (g *generator) drawProgram() {
 	}
 	g.mistakes = []func(){g.addPurge, g.addQueueDeletion}
 	g.allow(0.4, g.addMessageDeletion)
-	g.allow(0.3, g.addTake)
+	if p.Keeping == "" { // otherwise its messages are kept as acknowledged ones
+		g.allow(0.6, g.addTake)
+	}
 
 	// Only one policy applies to a queue. With dead letters, nothing but their absent destination gives messages up.
 	switch {

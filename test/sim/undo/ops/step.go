@@ -58,9 +58,13 @@ const (
 
 // Program is a vhost.
 type Program struct {
-	Queues      []string // in the order of their declaration
-	Priorities  bool     `json:",omitempty"`
-	DeadLetters bool     `json:",omitempty"`
+	Queues     []string // in the order of their declaration
+	Priorities bool     `json:",omitempty"`
+	// ByKey orders First and Second by a key, which takes the place of the priority.
+	ByKey       bool `json:",omitempty"`
+	DeadLetters bool `json:",omitempty"`
+	// IsDeadFull lets Dead refuse all but one message.
+	IsDeadFull bool `json:",omitempty"`
 	// HasDeliveryLimit makes First and Second give up the messages that a consumer leaves behind.
 	HasDeliveryLimit bool    `json:",omitempty"`
 	Keeping          Keeping `json:",omitempty"`
