@@ -155,7 +155,9 @@ func (l *list) isAmong(to route.Target) bool { return slices.Contains(to.Queues,
 
 // passHead removes the first entries while they are done, and returns the number of steps that it took.
 func (c *Sender) passHead(l *list) (n int) {
-	isDeleted := c.node.View().IsDeleted(l.queue)
+	v := c.node.View()
+	isDeleted := v.IsDeleted(l.queue)
+	mayReturn := isDeleted && v.KeepsGivenUp() && v.DeletionOf(l.queue) != nil
 	for ; n < sliceMax && l.entries.count > 0; n++ {
 		if l.skipArrivedBlock() {
 			continue
@@ -171,6 +173,8 @@ func (c *Sender) passHead(l *list) (n int) {
 		l.uncount(e.path, 1)
 		if stored {
 			e.path.lastStored = max(e.path.lastStored, e.order)
+		} else if mayReturn {
+			e.path.noteMissed(l.queue, e.order)
 		}
 		if e.isInList() {
 			c.shard.Blocked(e.path.source.id)

@@ -40,6 +40,8 @@ type path struct {
 	lists map[*list]int // how many of its entries each list has
 	// lastStored is the order of the latest entry that a destination has. That destination has the earlier ones too.
 	lastStored uint64
+	// firstMissed has, for each destination that was deleted to the trash, the order of the first entry that it lacks.
+	firstMissed map[mq.QueueID]uint64
 }
 
 func (c *Sender) newSource(id mq.QueueID) *source {

@@ -1,6 +1,8 @@
 package handover
 
 import (
+	"slices"
+
 	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -16,7 +18,7 @@ type Transfer struct {
 	Recorded bool
 	Ticket   queue.Ticket // set when it ends, if it was routed
 	Cycle    string       // set when it ends; see route.Parcel
-	Reached  []mq.QueueID // set when it ends as Refused: the destinations that have it
+	Reached  []mq.QueueID // set when it ends without having Arrived: the destinations that have it
 
 	mayBeStored bool // a destination has the message, or may get it without this leader knowing
 	waits       bool
@@ -31,7 +33,7 @@ type Outcome uint8
 
 const (
 	Arrived    Outcome = iota // all destinations that still exist have the message
-	Unroutable                // it is routed to no queue, or all its destinations were deleted first
+	Unroutable                // it is routed to no queue, or its destinations were deleted first; see Sender.finish
 	Refused                   // it may not wait any longer for a full queue
 	Missing                   // the message left its queue before it could be copied
 	Dropped                   // an operator dropped it while it waited
@@ -66,12 +68,31 @@ func (c *Sender) untrack(s *source, seq mq.Seq) {
 	}
 }
 
+// noteMissed records that a deleted queue lacks a dead letter or a delayed message, which it needs if it returns.
+func (p *path) noteMissed(id mq.QueueID, order uint64) {
+	if _, isKnown := p.firstMissed[id]; isKnown || !p.IsDeadLetter() && p.Why != address.DelayOver {
+		return
+	}
+
+	if p.firstMissed == nil {
+		p.firstMissed = map[mq.QueueID]uint64{}
+	}
+	p.firstMissed[id] = order
+}
+
+func (e entry) isMissedBy(id mq.QueueID) bool {
+	first, found := e.path.firstMissed[id]
+	return found && first <= e.order
+}
+
 // finish ends a message that all its lists have passed. If its destinations were deleted before any had it, it is
-// dropped like their other messages, unless it must not be lost. Routing such a message again can create a duplicate,
-// because a deleted queue may have had it without this leader knowing.
+// given up, unless it must wait for a new one. It is also given up for a destination that an undo can bring back. Sending
+// such a message again can create a duplicate, because a deleted queue may have had it without this leader knowing.
 func (c *Sender) finish(e entry) {
 	p, s := e.path, e.path.source
 	switch {
+	case e.order <= p.lastStored && slices.ContainsFunc(p.queues, e.isMissedBy):
+		c.endWith(e, Unroutable, "", slices.DeleteFunc(slices.Clone(p.queues), e.isMissedBy))
 	case e.order <= p.lastStored || p.Narrowed:
 		c.end(e, Arrived)
 	case p.OutlivesDestinations():

@@ -269,3 +269,24 @@ func TestLoweredTTLLeavesEarlierMessagesTheirOwn(t *testing.T) {
 		s.wantBodies("jobs", numbers(1, 2))
 	})
 }
+
+func TestDeadLettersThatWaitedForOneOfTwoQueuesReachItAfterItsUndo(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.ctl(`set_policy full ^full$ {"max-length":1,"overflow":"reject-publish"}`)
+		for _, queue := range []string{"full", "roomy"} {
+			s.fill(queue, 0, nil)
+			nodetest.MustSucceed(t, s.ch.QueueBind(queue, "", "amq.fanout", false, nil))
+		}
+		s.fill("retries", 3, amqp091.Table{"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"})
+		nodetest.PassTime(t, time.Second)
+
+		deletion := s.remove("delete_queue full")
+		nodetest.PassTime(t, 5*time.Second)
+		s.ctl("clear_policy full")
+		s.ctl("undo " + deletion)
+		s.ctl("undo " + s.awaitKind("no_destination", 2))
+
+		s.wantBodies("full", numbers(1, 3))
+		s.wantBodies("roomy", numbers(1, 3))
+	})
+}
