@@ -99,6 +99,8 @@ func applyDefaults(rows []Row) {
 
 // Reload copies the settings that can change while a node runs.
 func (c *Config) Reload(next *Config) {
+	c.Restrictions.MetricNamesLogin = next.Restrictions.MetricNamesLogin // it has no row: the absence of a key sets it
+
 	nextRows := NewReader(next).Rows
 	for i, row := range NewReader(c).Rows {
 		if row.Value.field != nil && slices.Contains([]Effect{OnReload, ForNewConnections, UntilBootstrap}, row.Effect) {
