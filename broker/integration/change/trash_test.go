@@ -2,7 +2,6 @@ package change
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ func TestLowerLengthLimitDropsToTheTrash(t *testing.T) {
 
 			h.Nodes[1].UnsetArgs(t, "x-max-length")
 			h.Nodes[0].MustUndo(t, h.Nodes[0].OnlyEntry(t, trash.ChangeDrop, 7), trash.UndoOptions{})
-			wantQueue(t, s, slices.Concat(all[7:], all[:7])...)
+			wantQueue(t, s, all...)
 		})
 	}
 }

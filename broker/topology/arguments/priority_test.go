@@ -15,7 +15,7 @@ func TestRank(t *testing.T) {
 		name            string
 		r               Priorities
 		flags, priority uint8
-		want            uint8
+		want            uint16
 	}{
 		{"priorities disabled", plain, queue.ExplicitPriority, 9, 0},
 		{"default is 0", upTo3, 0, 0, 3},

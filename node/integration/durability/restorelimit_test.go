@@ -42,7 +42,7 @@ func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 				n.ExpectCtl("", "set_policy", "small", "^orders$", c.policy)
 				nodetest.PassTime(t, time.Second)
 
-				out, err := n.RunCtl("restore", nil, file)
+				out, err := n.RunCtl("restore", map[string]string{"force": "true"}, file)
 				if reportsLimit := strings.Contains(out, "length limit"); err != nil || !strings.Contains(out, c.want) || reportsLimit != (c.want != "") {
 					t.Errorf("want %q, got %v\n%s", c.want, err, out)
 				}
