@@ -188,6 +188,9 @@ func (m *model) hadFreePath(s *stay, request span) bool {
 	if !m.faults.keepsLeadersConnected(during) || len(m.requestsDuring(span{To: during.To}, ops.Backup)) > 0 {
 		return false
 	}
+	if m.faults.startsNode(during) {
+		return false
+	}
 	return m.confirmsThroughout(s.parent.name, reject.channel, during) && m.confirmsThroughout(s.name, nil, during)
 }
 
@@ -197,6 +200,15 @@ func (fs *faultSpans) keepsLeadersConnected(s span) bool {
 	stopping := []fault.Kind{fault.LagGroup, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Drain}
 	return !slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
 		return fs.affectedSpan(f).Overlaps(s) && !slices.Contains(stopping, f.Kind)
+	})
+}
+
+// startsNode reports whether a node is starting in a span. It may lead a group and confirm before it has the current
+// metadata, without which it routes no dead letter.
+func (fs *faultSpans) startsNode(s span) bool {
+	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
+		stops := slices.Contains([]fault.Kind{fault.Kill, fault.PowerOff, fault.Restart}, f.Kind)
+		return stops && s.Overlaps(span{From: f.From + f.Lasts, To: f.To})
 	})
 }
 
