@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"strconv"
 
 	"warren/mq"
@@ -20,24 +21,28 @@ func formerTTLSetting(id mq.QueueID) string {
 	return formerTTLPrefix + strconv.FormatUint(uint64(id), 10)
 }
 
+// formerTTLs holds the latest expiries that the earlier TTLs of a queue may have caused. Both are 0 if it has had none.
+type formerTTLs struct {
+	untilMs int64 // of those before the last removal or raise
+	// allUntilMs also covers those that were lowered since. The lower TTL justifies their expiries only while it lasts.
+	allUntilMs int64
+}
+
 // FormerTTLUntilMs returns the latest expiry that a TTL may have caused which the queue no longer has, or 0.
-func (v *View) FormerTTLUntilMs(id mq.QueueID) int64 { return formerTTLUntilMs(v.settings, id) }
+func (v *View) FormerTTLUntilMs(id mq.QueueID) int64 { return findFormerTTLs(v.settings, id).untilMs }
 
-func formerTTLUntilMs(settings tree[*Setting], id mq.QueueID) int64 {
-	setting := findRecord(settings, []byte(formerTTLSetting(id)))
-	if setting == nil {
-		return 0
+func findFormerTTLs(settings tree[*Setting], id mq.QueueID) (f formerTTLs) {
+	if setting := findRecord(settings, []byte(formerTTLSetting(id))); setting != nil {
+		_, _ = fmt.Sscan(setting.Value, &f.untilMs, &f.allUntilMs)
 	}
-
-	untilMs, _ := strconv.ParseInt(setting.Value, 10, 64)
-	return untilMs
+	return f
 }
 
 // noteFormerTTL follows each change of a queue's effective arguments.
 func (s *State) noteFormerTTL(old, next *Queue) {
 	oldMs, hadTTL := old.EffectiveArgs().Int("x-message-ttl")
 	nextMs, hasTTL := next.EffectiveArgs().Int("x-message-ttl")
-	if !hadTTL || hasTTL && nextMs <= oldMs {
+	if !hadTTL || hasTTL && nextMs == oldMs {
 		return
 	}
 
@@ -46,13 +51,18 @@ func (s *State) noteFormerTTL(old, next *Queue) {
 		return
 	}
 
-	untilMs := max(formerTTLUntilMs(s.settings.tree, next.ID), mq.AddMs(s.nowMs+formerTTLSlackMs, oldMs))
+	f := findFormerTTLs(s.settings.tree, next.ID)
+	f.allUntilMs = max(f.allUntilMs, mq.AddMs(s.nowMs+formerTTLSlackMs, oldMs))
+	if !hasTTL || nextMs > oldMs {
+		f.untilMs = f.allUntilMs
+	}
+
 	name := formerTTLSetting(next.ID)
-	s.settings.put([]byte(name), &Setting{Name: name, Value: strconv.FormatInt(untilMs, 10)})
+	s.settings.put([]byte(name), &Setting{Name: name, Value: fmt.Sprint(f.untilMs, f.allUntilMs)})
 }
 
 func (s *State) forgetFormerTTL(q *Queue) {
-	if q.IsKeptOnDeletion() && formerTTLUntilMs(s.settings.tree, q.ID) != 0 {
+	if q.IsKeptOnDeletion() && findFormerTTLs(s.settings.tree, q.ID) != (formerTTLs{}) {
 		s.settings.delete([]byte(formerTTLSetting(q.ID)))
 	}
 }

@@ -154,15 +154,18 @@ func TestNothingIsGivenUpToATrashThatIsOff(t *testing.T) {
 }
 
 func TestOnlyAFormerTTLExpiresIntoTheTrash(t *testing.T) {
-	for name, raise := range map[string]string{
-		"removed": "clear_policy ttl",
-		"raised":  `set_policy ttl ^jobs$ {"message-ttl":30000}`,
+	for name, changes := range map[string][]string{
+		"removed":              {"clear_policy ttl"},
+		"raised":               {`set_policy ttl ^jobs$ {"message-ttl":30000}`},
+		"lowered, and removed": {`set_policy ttl ^jobs$ {"message-ttl":5000}`, "clear_policy ttl"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSite(t, func(t *testing.T, s *site) {
 				s.ctl(`set_policy ttl ^jobs$ {"message-ttl":20000}`)
 				s.fill("jobs", 3, nil)
-				s.ctl(raise)
+				for _, change := range changes {
+					s.ctl(change)
+				}
 				nodetest.MustSucceed(t, s.ch.Publish("", "jobs", false, false, amqp091.Publishing{Expiration: "25000"}))
 				nodetest.PassTime(t, time.Minute)
 				s.wantBodies("jobs")
@@ -172,6 +175,20 @@ func TestOnlyAFormerTTLExpiresIntoTheTrash(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestALoweredTTLExpiresForGood(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.ctl(`set_policy ttl ^jobs$ {"message-ttl":20000}`)
+		s.fill("jobs", 3, nil)
+		s.ctl(`set_policy ttl ^jobs$ {"message-ttl":5000}`)
+		nodetest.PassTime(t, time.Minute)
+		s.wantBodies("jobs")
+
+		if listing := s.ctl("list_trash").out; strings.Contains(listing, "jobs") {
+			t.Errorf("the trash is\n%s", listing)
+		}
+	})
 }
 
 func TestRemovingGetKeepsItsMessages(t *testing.T) {
