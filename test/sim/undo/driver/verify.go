@@ -16,6 +16,9 @@ import (
 
 const (
 	drainIdleMs = 60
+	// refillIdleMs replaces it for a queue that dead letters wait for. After a refusal, their source sends the next
+	// only when all that it had in flight were refused too.
+	refillIdleMs = 1000
 	// lateWait is how long messages may still be on their way once the trash is empty.
 	lateWait = 25 * time.Second
 	// roundsMax limits the rounds of undos. An entry can need another undo first, and a queue can expire again.
@@ -137,9 +140,12 @@ func (p *program) drainAll() {
 // kept messages is noticed.
 func (p *program) drain(queue string) {
 	count := p.countReady(queue)
-	step := ops.Step{Op: ops.Consume, Queue: queue, Settlement: ops.Ack, Count: math.MaxInt, Prefetch: 100}
+	step := ops.Step{Op: ops.Consume, Queue: queue, Settlement: ops.Ack, Count: math.MaxInt, Prefetch: 100, LastsMs: drainIdleMs}
+	if queue == ops.Dead && p.history.Program.IsDeadFull {
+		step.LastsMs = refillIdleMs
+	}
 
-	for step.LastsMs = drainIdleMs; count > 0; step.LastsMs *= 2 {
+	for ; count > 0; step.LastsMs *= 2 {
 		received := p.consume(step)
 		if count = p.countReady(queue); count > 0 && received == 0 && step.LastsMs > 5000 {
 			p.report("count", "%s counts %d ready messages, but delivers none", queue, count)
