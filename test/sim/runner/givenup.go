@@ -7,6 +7,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/harness/fault"
+	queueops "warren/test/sim/queue/ops"
 	"warren/test/sim/remote"
 	"warren/test/sim/schedule"
 )
@@ -55,9 +56,9 @@ func (w *World) checkGivenUp() (violations []string) {
 			continue
 		}
 
-		kept, isComplete := w.CountKept(side, "delivery_limit", "no_destination", "no_room", "policy", "queue_change")
+		kept := w.CountKept(side, "delivery_limit", "no_destination", "no_room", "policy", "queue_change")
 		for _, q := range queues {
-			if n := kept(q.VHost, q.Name); isComplete && n < q.givenUp() {
+			if n, isComplete := kept(q.VHost, q.Name); isComplete && n < q.givenUp() {
 				violations = append(violations, fmt.Sprintf("side %d: %s of %s has given up %d messages, and the trash has %d", side, q.Name, q.VHost, q.givenUp(), n))
 			}
 		}
@@ -67,7 +68,7 @@ func (w *World) checkGivenUp() (violations []string) {
 
 // CountKept returns how many messages each queue of a side has in the entries of some kinds. isComplete is false if some
 // may be missing for a valid reason.
-func (w *World) CountKept(side int, kinds ...string) (kept func(vhost, queue string) uint64, isComplete bool) {
+func (w *World) CountKept(side int, kinds ...string) func(vhost, queue string) (n uint64, isComplete bool) {
 	var listing struct {
 		Entries     []api.TrashEntry
 		Unavailable []any `json:"unavailable_groups"`
@@ -83,6 +84,15 @@ func (w *World) CountKept(side int, kinds ...string) (kept func(vhost, queue str
 		}
 	}
 
-	kept = func(vhost, queue string) uint64 { return counts[queueName{vhost, queue}] }
-	return kept, err == nil && len(listing.Unavailable) == 0 && !w.mayShrinkTrash()
+	isListed := err == nil && len(listing.Unavailable) == 0 && !w.mayShrinkTrash()
+	return func(vhost, queue string) (uint64, bool) {
+		return counts[queueName{vhost, queue}], isListed && !w.mayBeMadeDurable(queue)
+	}
+}
+
+// mayBeMadeDurable reports whether a queue's counters may include what it gave up while it was transient.
+func (w *World) mayBeMadeDurable(queue string) bool {
+	return slices.ContainsFunc(schedule.StepsOf[*queueops.Step](w.Schedule), func(s *queueops.Step) bool {
+		return s.Durable && s.Queue == queue
+	})
 }

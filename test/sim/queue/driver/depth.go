@@ -63,12 +63,12 @@ func (d *Driver) recordKeptExpired(w *runner.World) {
 		return
 	}
 
-	kept, isComplete := w.CountKept(0, "former_ttl")
+	kept := w.CountKept(0, "former_ttl")
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, depth := range d.history.Depths {
-		if isComplete && hasExpired(depth) && !depth.Exclusive {
-			d.history.Depths[i].KeptExpired = new(int(kept(d.name, depth.Name)))
+		if n, isComplete := kept(d.name, depth.Name); isComplete && hasExpired(depth) && !depth.Exclusive {
+			d.history.Depths[i].KeptExpired = new(int(n))
 		}
 	}
 }
