@@ -188,7 +188,7 @@ func (m *model) hadFreePath(s *stay, request span) bool {
 	if !m.faults.keepsLeadersConnected(during) || len(m.requestsDuring(span{To: during.To}, ops.Backup)) > 0 {
 		return false
 	}
-	if m.faults.startsNode(during) {
+	if m.faults.mayHaveUnreadyLeader(during) {
 		return false
 	}
 	return m.confirmsThroughout(s.parent.name, reject.channel, during) && m.confirmsThroughout(s.name, nil, during)
@@ -203,12 +203,17 @@ func (fs *faultSpans) keepsLeadersConnected(s span) bool {
 	})
 }
 
-// startsNode reports whether a node is starting in a span. It may lead a group and confirm before it has the current
-// metadata, without which it routes no dead letter.
-func (fs *faultSpans) startsNode(s span) bool {
+// mayHaveUnreadyLeader reports whether a leader may confirm some publishes in a span, and still hold up dead letters.
+// After a failover, it admits nothing to a limited queue until the deliveries are claimed, and what the same node sends
+// next waits behind that. On a node that is starting, it lacks the metadata for routing.
+func (fs *faultSpans) mayHaveUnreadyLeader(s span) bool {
+	const electionTime = 1500 * time.Millisecond
+
 	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
-		stops := slices.Contains([]fault.Kind{fault.Kill, fault.PowerOff, fault.Restart}, f.Kind)
-		return stops && s.Overlaps(span{From: f.From + f.Lasts, To: f.To})
+		stopsNode := slices.Contains([]fault.Kind{fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate}, f.Kind)
+		failover := span{From: f.From, To: f.From + electionTime + recoveryTime}
+		start := span{From: f.From + f.Lasts, To: f.To}
+		return stopsNode && (s.Overlaps(failover) || s.Overlaps(start))
 	})
 }
 
