@@ -199,7 +199,7 @@ func (c *checker) checkDeleteAfterCount() {
 const hostOverlapMax = 5 * time.Second
 
 // checkHosts checks that two nodes never run the same link for longer than hostOverlapMax, unless a fault
-// delays the metadata of the previous node.
+// delays the metadata of the previous node. One that is frozen runs nothing, but its connections stay open.
 func (c *checker) checkHosts() {
 	for i, a := range c.Connections {
 		for _, b := range c.Connections[:i] {
@@ -208,7 +208,7 @@ func (c *checker) checkHosts() {
 				continue
 			}
 			if !slices.ContainsFunc(c.Faults, func(f Fault) bool {
-				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+hostOverlapMax && f.Overlaps(overlap)
+				return f.Side == a.Side && delaysMetadata(f) && overlap.To <= f.To+hostOverlapMax && f.Overlaps(overlap)
 			}) {
 				c.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, overlap.From, overlap.To)
 			}
@@ -216,6 +216,6 @@ func (c *checker) checkHosts() {
 	}
 }
 
-func isMetadataLag(f Fault) bool {
-	return f.Fault.Kind == fault.LagMetadata || f.Fault.Kind == fault.RestartLagging
+func delaysMetadata(f Fault) bool {
+	return slices.Contains([]fault.Kind{fault.LagMetadata, fault.RestartLagging, fault.Freeze}, f.Fault.Kind)
 }
