@@ -34,7 +34,7 @@ func (d *Driver) changeQueue(node int, s ops.Step) error {
 		return err
 	case status.code == http.StatusNoContent:
 		return nil
-	case status.code == http.StatusNotFound && s.Durable: // the queue may have become durable before its deletion
+	case status.code == http.StatusNotFound: // the queue may have changed before its deletion, or expired by the change
 		return err
 	case status.code < http.StatusInternalServerError:
 		return errors.Join(errNothingToDo, err)
