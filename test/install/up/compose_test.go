@@ -30,7 +30,7 @@ type composeFile struct {
 
 // startComposeNodes runs the nodes of deploy/compose.yaml as local processes, with distinct ports instead of
 // distinct addresses, and returns their HTTP URLs.
-func startComposeNodes(t *testing.T) (httpURLs []string) {
+func startComposeNodes(t *testing.T) (httpURLs, metricsURLs []string) {
 	b, err := os.ReadFile("../../../deploy/compose.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func startComposeNodes(t *testing.T) (httpURLs []string) {
 		}
 		cmd := exec.Command(harness.Binary(t), "server") // the image's default command
 		cmd.Env = append(os.Environ(), "WARREN_DATA_DIR="+t.TempDir(), "WARREN_NAME="+s.Hostname,
-			"WARREN_AMQP_LISTEN="+address(name, 0), "WARREN_HTTP_LISTEN="+address(name, 10000), "WARREN_METRICS_LISTEN=none", "WARREN_CLUSTER_LISTEN="+address(name, 20000))
+			"WARREN_AMQP_LISTEN="+address(name, 0), "WARREN_HTTP_LISTEN="+address(name, 10000), "WARREN_METRICS_LISTEN="+address(name, 10020), "WARREN_CLUSTER_LISTEN="+address(name, 20000))
 		for key, value := range s.Environment {
 			value = requiredVarPattern.ReplaceAllString(defaultedVarPattern.ReplaceAllString(value, "$1"), "a value from the file .env")
 			value = clusterAddrPattern.ReplaceAllStringFunc(value, func(a string) string { return address(strings.TrimSuffix(a, ":25672"), 20000) })
@@ -81,8 +81,9 @@ func startComposeNodes(t *testing.T) (httpURLs []string) {
 			}
 		})
 		httpURLs = append(httpURLs, "http://"+address(name, 10000))
+		metricsURLs = append(metricsURLs, "http://"+address(name, 10020))
 	}
-	return httpURLs
+	return httpURLs, metricsURLs
 }
 
 func get(t *testing.T, url string) (status int, body string) {
@@ -140,7 +141,7 @@ rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index r
 var featureMetricPattern = regexp.MustCompile(`^warren_(link|standby)_`)
 
 func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
-	httpURLs := startComposeNodes(t)
+	httpURLs, metricsURLs := startComposeNodes(t)
 	if len(httpURLs) != 3 {
 		t.Fatalf("got %d nodes, want 3", len(httpURLs))
 	}
@@ -148,11 +149,11 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		harness.Await(t, url+" to be ready", func() bool { code, _ := get(t, url+"/readyz"); return code == http.StatusOK }, nil)
 	}
 	setQuota(t, httpURLs[0])
-	_, metrics := get(t, httpURLs[0]+"/metrics")
+	_, metrics := get(t, metricsURLs[0]+"/metrics")
 	if groups := strings.Count(metrics, "\nwarren_raft_leader{"); groups != 7 { // the metadata group, plus two queue groups per node
 		t.Errorf("node has replicas of %d groups, want 7", groups)
 	}
-	_, queueMetrics := get(t, httpURLs[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_coarse_metrics&family=queue_consumer_count")
+	_, queueMetrics := get(t, metricsURLs[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_coarse_metrics&family=queue_consumer_count")
 	reference, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
