@@ -169,9 +169,9 @@ func TestDeletionDeadLettersExpiredMessagesOnDisk(t *testing.T) {
 				}
 				brokertest.AdvanceTime(5 * time.Minute)
 				s.WantReady(t, "dead", n)
-				if s.Node.State(t, 1).Queue(id) != nil {
-					t.Error("the deleted queue is still in its group")
-				}
+
+				h.TurnTrashOff() // it has the last message
+				testwait.For(t, "the deleted queue to leave its group", func() bool { return s.Node.State(t, 1).Queue(id) == nil })
 			})
 		})
 	}
