@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -143,12 +144,16 @@ func (p *Placer) voters(ctx context.Context, id mq.GroupID) ([]string, error) {
 }
 
 // excusedIDs returns the nodes whose pending promotions a move does not wait for. Moves off nodes that are down
-// must not wait for each other.
+// must not wait for each other. A successor first takes over, because it is ready once its own groups are complete,
+// and a group that had moved on would still lack a voter then. Waiting only delays a move, which is always safe.
 func (p *Placer) excusedIDs(v *meta.View, m placement.Move) []string {
-	if p.isAlive(m.From) {
-		return []string{m.From}
+	switch {
+	case !p.isAlive(m.From):
+		return p.downIDs(v)
+	case slices.Contains(slices.Collect(maps.Values(p.successors(v))), m.From):
+		return nil
 	}
-	return p.downIDs(v)
+	return []string{m.From}
 }
 
 // checkCanMove returns nil if a group stays available while it gives up a replica.

@@ -152,6 +152,32 @@ func TestVolumeLostInZones(t *testing.T) {
 	}
 }
 
+// The successor's replicas must move on to the last node of the zone that it has left. Its readiness lets the next node stop.
+func TestSuccessorInAnotherZoneTakesOverBeforeItsReplicasMoveOn(t *testing.T) {
+	var isLost atomic.Bool
+	configure := func(cfg *settings.Config) {
+		cfg.ReplaceLost = false
+		if isLost.Load() {
+			cfg.Zone = "a"
+		}
+	}
+
+	simulateVolumesOf(t, cluster.Config{Nodes: 6, Zones: "abcabc", Replicas: 3, Configure: configure}, func(f volumeFixture) {
+		isLost.Store(true)
+		lost := f.statusOf(3).NodeID
+		f.LoseVolume(3)
+		f.awaitProbes(3)
+
+		for node := 1; node <= 6; node++ {
+			for _, g := range f.statusOf(node).Groups {
+				if slices.Contains(g.Voters, lost) {
+					f.t.Errorf("the successor is ready, and group %d on node %d still has the lost voter", g.ID, node)
+				}
+			}
+		}
+	})
+}
+
 func TestPredecessorCanBeForgottenByName(t *testing.T) {
 	simulateVolumes(t, 3, "manual", func(f volumeFixture) {
 		f.LoseVolume(3)
