@@ -7,9 +7,9 @@ import (
 	"warren/mq"
 )
 
-// A message keeps the expiry that it got when it arrived, as in RabbitMQ. If its queue's TTL is removed or raised, a
-// setting records until when such expiries can lie, so that any leader puts these messages into the trash. The
-// operation that changes the TTL also writes the setting, so no View has the one without the other.
+// A message keeps the expiry that it got when it arrived, as in RabbitMQ. If its queue's TTL changes, a setting records
+// until when such expiries can lie. Once the TTL is removed or raised, any leader puts these messages into the trash.
+// The operation that changes the TTL also writes the setting, so no View has the one without the other.
 
 const (
 	formerTTLPrefix = "former-ttl:"

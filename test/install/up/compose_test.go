@@ -29,7 +29,7 @@ type composeFile struct {
 }
 
 // startComposeNodes runs the nodes of deploy/compose.yaml as local processes, with distinct ports instead of
-// distinct addresses, and returns their HTTP URLs.
+// distinct addresses, and returns the URLs of their HTTP and metrics ports.
 func startComposeNodes(t *testing.T) (httpURLs, metricsURLs []string) {
 	b, err := os.ReadFile("../../../deploy/compose.yaml")
 	if err != nil {
