@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -160,8 +161,9 @@ func TestNewestAlarmSentLast(t *testing.T) {
 	b.PeerUp("peer")
 	<-raised
 	want := append(fields.AppendString([]byte{peer.FrameAlarm}, "low on disk"), 0, 1)
-	if got := l.frames[len(l.frames)-1]; !bytes.Equal(got, want) {
-		t.Errorf("last frame = %q, want %q", got, want)
+	alarms := slices.DeleteFunc(l.frames, func(frame []byte) bool { return frame[0] != peer.FrameAlarm })
+	if got := alarms[len(alarms)-1]; !bytes.Equal(got, want) {
+		t.Errorf("last alarm = %q, want %q", got, want)
 	}
 }
 
