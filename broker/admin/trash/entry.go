@@ -76,10 +76,17 @@ type Entry struct {
 	// Parts has one element for each queue, by ID. Those of a deletion may have no messages.
 	Parts []Part
 
-	deletion     *meta.TrashEntry // nil unless the entry is that of a deletion
-	hasOlderSets bool             // a deleted queue also has messages in other entries
-	recurs       bool
-	resumption   *address.Address // nil unless an undo sends the messages on, instead of back
+	deletion   *meta.TrashEntry // nil unless the entry is that of a deletion
+	older      olderSets
+	recurs     bool
+	resumption *address.Address // nil unless an undo sends the messages on, instead of back
+}
+
+// olderSets describes the messages that the queues of a deletion have in other entries.
+type olderSets struct {
+	Size
+	entries           []*Entry // each with one part
+	exists, isUndoing bool
 }
 
 // Part holds the messages that one queue has in an entry.
@@ -138,7 +145,12 @@ func (c *catalog) addSet(set *Set) {
 			e.part(set.Queue).Size = set.Size
 			e.add(set.Size)
 		} else {
-			e.hasOlderSets = true
+			e.older.add(set.Size)
+			e.older.exists = true
+			e.older.isUndoing = e.older.isUndoing || set.IsUndoing
+			if set.Entry != PendingEntry {
+				e.older.entries = append(e.older.entries, &Entry{ID: set.Entry, Parts: []Part{{Queue: set.Queue, Group: set.Group}}})
+			}
 		}
 	}
 	if set.Entry == queue.DeletionEntry || set.Entry == PendingEntry {

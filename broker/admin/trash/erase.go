@@ -163,8 +163,8 @@ func (s *Service) erase(ctx context.Context, entries []*Entry, rule undoRule) er
 func (s *Service) removeFinished(ctx context.Context, entries []*Entry) error {
 	var ops []meta.Op
 	for _, e := range entries {
-		if !e.hasOlderSets || !e.deletion.Ended {
-			ops = append(ops, meta.TrashErase{ID: e.ID, KeepsOlderSets: e.hasOlderSets})
+		if !e.older.exists || !e.deletion.Ended {
+			ops = append(ops, meta.TrashErase{ID: e.ID, KeepsOlderSets: e.older.exists})
 		}
 	}
 	return s.propose(ctx, ops)

@@ -90,6 +90,7 @@ func (s *Service) noteSmallest(deletions []*Entry) {
 		e := Erasure{Pressure: TooManyDeletions, VHost: h.name, VHostVersion: h.version, ObjectType: "vhost", Name: h.name, Entries: len(erased)}
 		for _, d := range erased {
 			e.add(d.Size)
+			e.add(d.older.Size)
 		}
 		s.noteErasure(e)
 	}

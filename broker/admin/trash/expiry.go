@@ -19,11 +19,33 @@ const (
 	// endedInterval is how often a record is checked that has ended, and stays for the older sets of its queues.
 	endedInterval = time.Minute
 
-	// The records of deletions are in the memory of every node. Above DeletionsMax of them, or definitionBytesMax, the
-	// smallest are erased until a tenth is free.
+	// The records of deletions are in the memory of every node, also those that stay only for the older sets of their
+	// queues. Above DeletionsMax of them, or definitionBytesMax, the smallest are erased until a tenth is free.
 	DeletionsMax       = 10_000
 	definitionBytesMax = 32 << 20
+	// memoryAlarmDivisor lowers both limits while a node has a memory alarm.
+	memoryAlarmDivisor = 10
 )
+
+// recordLoad is the number of records of deletions, and the size of their definitions.
+type recordLoad struct{ deletions, definitionBytes int }
+
+func (l *recordLoad) add(d *meta.TrashEntry) {
+	l.deletions++
+	l.definitionBytes += d.DefinitionBytes()
+}
+
+// exceeds is false for a single deletion, however large.
+func (l recordLoad) exceeds(limit recordLoad) bool {
+	return l.deletions > limit.deletions || l.deletions > 1 && l.definitionBytes > limit.definitionBytes
+}
+
+func (s *Service) recordLimit() recordLoad {
+	if s.o.LowOnMemory() {
+		return recordLoad{DeletionsMax / memoryAlarmDivisor, definitionBytesMax / memoryAlarmDivisor}
+	}
+	return recordLoad{DeletionsMax, definitionBytesMax}
+}
 
 // EraseExpired erases what has been kept for long enough, until ctx ends. Each node does so for the groups that it
 // leads, and the metadata leader for the records of deletions. It also continues the undos that append to streams.
@@ -79,7 +101,7 @@ type chores struct {
 
 func (k *recordKeeper) findChores(v *meta.View) (found chores) {
 	nowMs, retentionMs := k.o.NowMs(), v.TrashRetentionMs()
-	deletions, definitionBytes := 0, 0
+	var load recordLoad
 	for d := range v.Trash() {
 		isExpired := retentionMs == 0 || d.AtMs+retentionMs <= nowMs
 		switch {
@@ -87,18 +109,18 @@ func (k *recordKeeper) findChores(v *meta.View) (found chores) {
 			found.expired = append(found.expired, meta.TrashErase{ID: d.ID})
 		case !d.IsDeletion():
 		case d.Ended:
+			load.add(d)
 			found.needsListing = found.needsListing || time.Since(k.checked[d.ID]) >= endedInterval
 		case d.HasDestinations():
 			found.needsListing = true
 		case isExpired: // an older set may be being undone
 			found.expired = append(found.expired, meta.TrashErase{ID: d.ID, KeepsOlderSets: len(d.Queues) > 0, SparesUndo: true})
 		default:
-			deletions, definitionBytes = deletions+1, definitionBytes+d.DefinitionBytes()
+			load.add(d)
 		}
 	}
 
-	isOverLimit := deletions > DeletionsMax || deletions > 1 && definitionBytes > definitionBytesMax
-	found.needsListing = found.needsListing || isOverLimit
+	found.needsListing = found.needsListing || load.exceeds(k.recordLimit())
 	return found
 }
 
@@ -131,7 +153,7 @@ func (k *recordKeeper) eraseRecords(ctx context.Context) error {
 }
 
 // sortDeletions returns the deletions that are finished, the operations for those whose undo has stopped, and those
-// that can be undone. It leaves out those that are being undone, or have a queue in an unavailable group.
+// whose records stay. It leaves out those that are being undone, or have a queue in an unavailable group.
 func (k *recordKeeper) sortDeletions(listing *Listing) (finished []*Entry, stopped []meta.Op, others []*Entry) {
 	clear(k.checked)
 	for _, e := range listing.Entries {
@@ -141,6 +163,9 @@ func (k *recordKeeper) sortDeletions(listing *Listing) (finished []*Entry, stopp
 		case e.isFinished():
 			finished = append(finished, e)
 			k.checked[e.ID] = time.Now()
+			if e.older.exists {
+				others = append(others, e)
+			}
 		case !e.deletion.HasDestinations():
 			others = append(others, e)
 		case !e.isSending():
@@ -151,29 +176,39 @@ func (k *recordKeeper) sortDeletions(listing *Listing) (finished []*Entry, stopp
 }
 
 // eraseSmallest enforces the limits on the records. It spares the largest deletions, however many small ones follow.
+// A record takes the older sets of its queues along, because it would otherwise have to stay for them.
 func (k *recordKeeper) eraseSmallest(ctx context.Context, deletions []*Entry) error {
-	definitionBytes := 0
+	deletions = slices.DeleteFunc(deletions, func(e *Entry) bool { return e.older.isUndoing })
+
+	var load recordLoad
 	for _, e := range deletions {
-		definitionBytes += e.deletion.DefinitionBytes()
+		load.add(e.deletion)
 	}
-	if len(deletions) <= DeletionsMax && definitionBytes <= definitionBytesMax {
+	limit := k.recordLimit()
+	if !load.exceeds(limit) {
 		return nil
 	}
 
-	weigh := func(e *Entry) int64 { return e.StoredBytes + int64(e.deletion.DefinitionBytes()) }
+	weigh := func(e *Entry) int64 { return e.StoredBytes + e.older.StoredBytes + int64(e.deletion.DefinitionBytes()) }
 	sortby.Func(deletions, func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(weigh(a), weigh(b)), cmp.Compare(a.stamp(), b.stamp()))
 	})
 
-	n := 0
-	for ; n < len(deletions)-1 && (len(deletions)-n > DeletionsMax*9/10 || definitionBytes > definitionBytesMax*9/10); n++ {
-		definitionBytes -= deletions[n].deletion.DefinitionBytes()
+	var smallest, older []*Entry
+	goal := recordLoad{limit.deletions / 10 * 9, limit.definitionBytes / 10 * 9}
+	for load.exceeds(goal) {
+		e := deletions[len(smallest)]
+		smallest, older = append(smallest, e), append(older, e.older.entries...)
+		load.deletions--
+		load.definitionBytes -= e.deletion.DefinitionBytes()
 	}
-	k.o.Log.Info("the trash has too many deletions, so the smallest are erased", "entries", n)
-	if err := k.erase(ctx, deletions[:n], spareUndos); err != nil {
+
+	// Only a set's leader knows for certain that it is not being undone. The next round removes the records.
+	k.o.Log.Info("the trash has too many deletions, so the smallest are erased", "entries", len(smallest))
+	if err := k.erase(ctx, slices.Concat(smallest, older), spareUndos); err != nil {
 		return err
 	}
 
-	k.noteSmallest(deletions[:n])
+	k.noteSmallest(smallest)
 	return nil
 }

@@ -47,6 +47,8 @@ type Options struct {
 	Log      *slog.Logger
 	Groups   func() []Group // this node's replicas
 	Quotas   func() map[string]blocking.Quota
+	// LowOnMemory reports whether any node has a memory alarm.
+	LowOnMemory func() bool
 	// Erased, if set, is told what this node has had erased before its time. It must not block.
 	Erased func(Erasure)
 

@@ -261,6 +261,34 @@ func TestSmallDeletionsDoNotPushOutALargeOne(t *testing.T) {
 	})
 }
 
+// A memory alarm lowers the limit, which also keeps the test short.
+func TestPurgedQueuesCountTowardsTheLimitOfDeletions(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		const limit = trash.DeletionsMax / 10
+		s, want := fill(t, h, 100)
+		s.MustChange(t, mq.QueuePurge{Name: "q"})
+		s.MustChange(t, deleteQ)
+		for range limit {
+			s.MustDeclare(t, mq.QueueDeclare{Name: "small", Durable: true})
+			s.PublishNumbers(t, "small", 1)
+			s.MustChange(t, mq.QueuePurge{Name: "small"})
+			s.MustChange(t, mq.QueueDelete{Name: "small"})
+		}
+
+		h.Nodes[1].SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
+		brokertest.AdvanceTime(5 * time.Second)
+		h.Nodes[1].SetAlarm(mq.Alarm{})
+
+		if n := h.Nodes[0].View().TrashLen(); n > limit || n < limit/2 {
+			t.Errorf("the metadata have %d entries", n)
+		}
+		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		entries := h.Nodes[0].ListTrash(t)
+		h.Nodes[0].MustUndo(t, entries[len(entries)-1], trash.UndoOptions{To: "q"})
+		wantQueue(t, s, "q", want)
+	})
+}
+
 func TestUndoOfAVHostCanExpireAfterOneDestinationIsDeleted(t *testing.T) {
 	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
 		fillVHost(t, h)

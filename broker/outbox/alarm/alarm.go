@@ -99,6 +99,18 @@ func (t *Table) LowOnMemory(g mq.GroupID) bool {
 	return known && t.Alarm(leader.Node).Memory
 }
 
+// AnyLowOnMemory reports whether any node has a memory alarm.
+func (t *Table) AnyLowOnMemory() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, alarm := range t.alarms {
+		if alarm.Memory {
+			return true
+		}
+	}
+	return false
+}
+
 // LowOnDisk reports whether a disk alarm blocks this node's messages for a group.
 func (t *Table) LowOnDisk(g mq.GroupID) bool {
 	alarm, _ := t.blockingAlarm([]route.Target{{Group: g}})
