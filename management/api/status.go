@@ -107,10 +107,27 @@ type Member struct {
 	MemoryAlarm bool `json:"memory_alarm,omitempty"`
 	DiskAlarm   bool `json:"disk_alarm,omitempty"`
 
+	// BlocksQueues is set while the node's disk is so full that the publishers of its largest queues wait.
+	BlocksQueues bool `json:"blocks_queues,omitempty"`
+
 	// These are as the node last announced them.
 	Version    string `json:"version,omitempty"`
 	Level      int    `json:"supported_feature_level,omitempty"`
 	HoldsLevel bool   `json:"holds_feature_level,omitempty"` // hold_feature_level is set
+}
+
+// CheckedAlarm returns what a health check that the node with the ID self serves reports about a member, or "".
+//
+// Blocked queues fail the check of the cluster, because RabbitMQ would have a disk alarm in their place. They pass the
+// local one, which probes use: the node's other queues work.
+func (m Member) CheckedAlarm(self string, localOnly bool) string {
+	switch {
+	case localOnly && m.ID != self:
+		return ""
+	case !localOnly && m.Alarm == "" && m.BlocksQueues:
+		return "low on disk: publishes to the largest queues wait"
+	}
+	return m.Alarm
 }
 
 // ReplacementWarnings returns a warning for each member that is down while a running member has the same

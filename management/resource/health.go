@@ -126,8 +126,8 @@ func (q *request) checkAlarms(localOnly bool) (any, error) {
 	}
 	var alarms []object
 	for _, m := range st.Members {
-		if m.Alarm != "" && (!localOnly || m.ID == st.NodeID) {
-			alarms = append(alarms, object{"node": m.Name, "resource": m.Alarm})
+		if alarm := m.CheckedAlarm(st.NodeID, localOnly); alarm != "" {
+			alarms = append(alarms, object{"node": m.Name, "resource": alarm})
 		}
 	}
 	if alarms == nil {

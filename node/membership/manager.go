@@ -49,7 +49,7 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 		id, alarm := string(peer.ID), m.Broker.Alarm(peer.ID)
 		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Zone: v.Zone(peer.ID), Alive: up[id], Resting: v.InMaintenance(peer.ID),
 			Alarm: alarm.Text, MemoryAlarm: alarm.Memory, DiskAlarm: alarm.Disk, Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds(),
-			Version: announced[id].Version, Level: announced[id].Level, HoldsLevel: announced[id].HoldsLevel})
+			BlocksQueues: m.Broker.Blocked.HasLastingBlock(peer.ID), Version: announced[id].Version, Level: announced[id].Level, HoldsLevel: announced[id].HoldsLevel})
 	}
 	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out

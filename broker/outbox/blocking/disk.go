@@ -1,14 +1,19 @@
 package blocking
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
+
+// lastingBlock is how long a disk must have blocked queues before monitors are told. Freeing space takes less.
+const lastingBlock = 5 * time.Second
 
 // DiskReport is what a node says about its disk. The zero value means that it has room.
 type DiskReport struct {
@@ -70,10 +75,12 @@ func (t *Table) ReceiveDiskReport(from mq.NodeID, p *fields.Reader) {
 }
 
 // findOnShortDiskLocked returns the queues that some node wants blocked, except those that can go on without it.
+// It updates blockingSince.
 func (t *Table) findOnShortDiskLocked(v *meta.View) map[mq.QueueID]LargeQueue {
 	blocked := map[mq.QueueID]LargeQueue{}
 	hasRoom := map[mq.GroupID]bool{}
-	for _, r := range t.diskReports {
+	since, now := map[mq.NodeID]time.Time{}, time.Now()
+	for node, r := range t.diskReports {
 		for _, large := range r.Largest {
 			q := v.QueueByID(large.ID)
 			if q == nil || !isBlockable(q) {
@@ -88,10 +95,21 @@ func (t *Table) findOnShortDiskLocked(v *meta.View) map[mq.QueueID]LargeQueue {
 			if r.IsFreeing || !hasRoom[q.Group] {
 				large.OnlyHandovers = large.OnlyHandovers || blocked[q.ID].OnlyHandovers
 				blocked[q.ID] = large
+				since[node] = cmp.Or(t.blockingSince[node], now)
 			}
 		}
 	}
+
+	t.blockingSince = since
 	return blocked
+}
+
+// HasLastingBlock reports whether the disk of a node has blocked queues for more than a moment.
+func (t *Table) HasLastingBlock(node mq.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	since, blocks := t.blockingSince[node]
+	return blocks && time.Since(since) >= lastingBlock
 }
 
 // majorityHasRoomLocked reports whether a group would still take many messages after the alarm of one small disk. Its

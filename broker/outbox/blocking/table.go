@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
@@ -35,12 +36,13 @@ type Table struct {
 	growth  growthSignal
 	sendMu  sync.Mutex // held from reading a local report until it is sent, so the last frame is the newest
 
-	mu           sync.Mutex
-	diskReports  map[mq.NodeID]DiskReport
-	quotaReports map[mq.NodeID]QuotaReport
-	groupUsage   map[mq.GroupID]GroupUsage // the newest of each group
-	quotas       map[string]Quota          // by vhost
-	lowestUsage  map[string]int64          // of the vhosts at their quota, since they have reached it
+	mu            sync.Mutex
+	diskReports   map[mq.NodeID]DiskReport
+	blockingSince map[mq.NodeID]time.Time // of the nodes whose disks block queues
+	quotaReports  map[mq.NodeID]QuotaReport
+	groupUsage    map[mq.GroupID]GroupUsage // the newest of each group
+	quotas        map[string]Quota          // by vhost
+	lowestUsage   map[string]int64          // of the vhosts at their quota, since they have reached it
 }
 
 // blockedQueues is immutable.

@@ -158,6 +158,32 @@ func TestFillingDiskNamesItsCause(t *testing.T) {
 	})
 }
 
+func TestALastingBlockFailsOnlyTheAlarmCheckOfTheCluster(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n, headroom := startWithHeadroom(t)
+		nodetest.DeclareFilledQueue(t, n.Channel(), "forgotten", nil, 100, 10<<10)
+		wantStatus := func(path string, want int) {
+			t.Helper()
+			if got := n.API("guest").Do(t, http.MethodGet, path, nil); got.StatusCode != want {
+				t.Errorf("%s: status %d, want %d: %s", path, got.StatusCode, want, got.Body)
+			}
+		}
+
+		headroom.Store(50 << 10)
+		nodetest.Await(t, "the block", func() bool { return len(n.Broker.BlockedQueues()) == 1 })
+		wantStatus("/api/health/checks/alarms", http.StatusOK)
+
+		nodetest.PassTime(t, 10*time.Second)
+		wantStatus("/api/health/checks/alarms", http.StatusServiceUnavailable)
+		wantStatus("/api/health/checks/local-alarms", http.StatusOK)
+		wantStatus("/readyz", http.StatusOK)
+
+		headroom.Store(1 << 30)
+		nodetest.PassTime(t, 3*time.Second)
+		wantStatus("/api/health/checks/alarms", http.StatusOK)
+	})
+}
+
 func TestQuotaIsReportedToThoseWhoMaySeeIt(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()

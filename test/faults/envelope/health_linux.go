@@ -47,11 +47,13 @@ type healthCheck struct {
 	want func(own experience, all []experience) answer
 }
 
+const clusterAlarmsPath = "/api/health/checks/alarms"
+
 var healthChecks = []healthCheck{
 	{"/healthz", wantLiveness},
 	{"/readyz", wantReadiness},
 	{"/api/health/checks/local-alarms", wantLocalAlarms},
-	{"/api/health/checks/alarms", wantAlarms},
+	{clusterAlarmsPath, wantAlarms},
 	{"/api/health/checks/ready-to-serve-clients", wantAdmission},
 	{"/api/health/checks/below-node-connection-limit", wantAdmission},
 	{"/api/health/checks/is-in-service", wantService},

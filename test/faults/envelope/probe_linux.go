@@ -122,7 +122,10 @@ func (r *run) watchHealthCheck(index int, check healthCheck) {
 		}
 		got, text := r.ask(n, check)
 		all := r.experiences()
-		agreed = check.want(all[index], all).allows(got)
+
+		// The probes have queues of their own, so they do not see that a full disk blocks the large ones.
+		seesBlock := check.name == clusterAlarmsPath && r.drive().smallDisk && strings.Contains(text, "the largest queues wait")
+		agreed = seesBlock || check.want(all[index], all).allows(got)
 		if !agreed && r.now()-since > disagreementMax {
 			r.fail("health", "for %v, %s %s on %s (%.300s), but the nodes' clients see %q; last error: %s",
 				disagreementMax, check.name, got, n.Name(), strings.TrimSpace(text), all, *n.lastError.Load())

@@ -70,8 +70,9 @@ func clusterChecks() []command.Command {
 	return []command.Command{
 		{
 			Name: "check_alarms", Group: command.GroupChecks,
-			Help:  "Check that no node has a memory or disk alarm",
-			Local: checkAlarms(false),
+			Help:    "Check that no node has a memory or disk alarm",
+			Details: "The check also fails while a full disk blocks the publishers of the largest queues.",
+			Local:   checkAlarms(false),
 		},
 		{
 			Name: "check_local_alarms", Group: command.GroupChecks,
@@ -162,6 +163,8 @@ func showAlarms(l *command.Line, s *command.NodeStatus) error {
 			text = "Free disk space alarm on node " + m.Name
 		}
 		switch {
+		case m.Alarm == "" && m.BlocksQueues:
+			global = append(global, "Low disk space on node "+m.Name+" blocks the largest queues")
 		case m.Alarm == "":
 		case m.ID == s.NodeID:
 			local = append(local, text)
@@ -187,8 +190,8 @@ func checkAlarms(localOnly bool) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		var alarms []string
 		for _, m := range s.Members {
-			if m.Alarm != "" && (!localOnly || m.ID == s.NodeID) {
-				alarms = append(alarms, m.Name+": "+m.Alarm)
+			if alarm := m.CheckedAlarm(s.NodeID, localOnly); alarm != "" {
+				alarms = append(alarms, m.Name+": "+alarm)
 			}
 		}
 		if len(alarms) > 0 {
