@@ -139,7 +139,8 @@ func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report 
 
 func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[string]blocking.Quota) blocking.GroupUsage {
 	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]blocking.VHostBytes{}}
-	for _, size := range s.AppendSizes(nil) {
+	sizes := s.AppendSizes(nil)
+	for _, size := range sizes {
 		m.visited++
 		q := m.view.QueueByID(size.Queue)
 		if q == nil || q.Group != size.Group { // a moving queue counts once
@@ -158,40 +159,69 @@ func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[stri
 	}
 
 	// The other nodes must know these queues before the quota is reached, or they would block them for a moment.
-	keepingUpBytes := map[string]int64{}
+	near := map[string]blocking.Quota{}
 	for vhost, maxBytes := range m.maxBytes {
 		if used := max(quotas[vhost].UsedBytes, u.Bytes[vhost].Used); used >= maxBytes/2 {
-			keepingUpBytes[vhost] = blocking.Quota{MaxBytes: maxBytes}.KeepingUpBytes()
+			near[vhost] = blocking.Quota{MaxBytes: maxBytes, UsedBytes: used}
 		}
 	}
-	if len(keepingUpBytes) > 0 {
-		u.KeepingUp = m.findKeepingUp(s, keepingUpBytes)
+	if len(near) == 0 {
+		return u
 	}
+
+	m.addConsumedQueues(&u, s, near)
+	m.addOtherQueues(&u, s, sizes, near)
+	u.KeepingUp, u.Backlogs, u.Worked = sortedSet(u.KeepingUp), sortedSet(u.Backlogs), sortedSet(u.Worked)
 	return u
 }
 
-// findKeepingUp returns the queues with consumers that hold at most the bytes given for their vhost.
-func (m *quotaMeter) findKeepingUp(s *shard.Replica, bytesMax map[string]int64) (ids []mq.QueueID) {
+// addConsumedQueues sorts the queues with consumers into those that keep up and the backlogs.
+func (m *quotaMeter) addConsumedQueues(u *blocking.GroupUsage, s *shard.Replica, near map[string]blocking.Quota) {
 	for _, size := range s.ConsumedSizes() {
 		m.visited++
 		q := m.view.QueueByID(size.Queue)
 		if q == nil {
 			continue
 		}
-		if limit, ok := bytesMax[q.VHost]; ok && size.Bytes <= limit {
-			ids = append(ids, q.ID)
+		quota, isNear := near[q.VHost]
+		if !isNear {
+			continue
+		}
+
+		if size.Bytes <= quota.KeepingUpBytes() {
+			u.KeepingUp = append(u.KeepingUp, q.ID)
+		} else {
+			u.Backlogs = append(u.Backlogs, q.ID)
+		}
+		if size.Bytes > 0 {
+			u.Worked = append(u.Worked, q.VHost)
+		}
+	}
+}
+
+// addOtherQueues adds what does not depend on consumers.
+func (m *quotaMeter) addOtherQueues(u *blocking.GroupUsage, s *shard.Replica, sizes []shard.QueueSize, near map[string]blocking.Quota) {
+	for _, size := range sizes {
+		q := m.view.QueueByID(size.Queue)
+		if q == nil {
+			continue
+		}
+		if quota, isNear := near[q.VHost]; isNear && size.Bytes > quota.BacklogBytes() {
+			u.Backlogs = append(u.Backlogs, q.ID)
 		}
 	}
 
 	// The history of an exchange has no consumers. While it is small, it must not stop the queues behind it.
-	for vhost, limit := range bytesMax {
+	for vhost, quota := range near {
 		for q := range m.view.InternalQueuesOf(vhost) {
-			if q.Role == meta.RoleRecentHistory && q.Group == s.Group() && s.QueueBytes(q.ID) <= limit {
-				ids = append(ids, q.ID)
+			if q.Role == meta.RoleRecentHistory && q.Group == s.Group() && s.QueueBytes(q.ID) <= quota.KeepingUpBytes() {
+				u.KeepingUp = append(u.KeepingUp, q.ID)
 			}
 		}
 	}
+}
 
-	slices.Sort(ids)
-	return ids
+func sortedSet[T cmp.Ordered](values []T) []T {
+	slices.Sort(values)
+	return slices.Compact(values)
 }

@@ -22,6 +22,7 @@ const (
 	levelGivenUp        = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
 	levelUsedNames      = 30 // the names of deleted users are recorded; an older standby could not copy that
 	LevelUndoneFirst    = 30 // messages have the flag queue.Undone
+	LevelWorkedQuota    = 30 // leaders name the backlogs of a vhost at its quota
 	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements
 	LevelCheckedRestore = 30 // leaders tell a restore what their queues have
 )

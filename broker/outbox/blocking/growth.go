@@ -25,9 +25,6 @@ func (g *growthSignal) setStep(quotas map[string]Quota, nodes int) {
 
 	step := int64(math.MaxInt64)
 	for _, q := range quotas {
-		if q.isAtCeiling() { // nothing more enters it
-			continue
-		}
 		share := (q.MaxBytes - q.UsedBytes) / int64(2*max(nodes, 1))
 		step = min(step, max(share, q.MaxBytes/stepsPerQuotaMax, 1))
 	}

@@ -18,6 +18,11 @@ import (
 // vhost can also work off a backlog that is far above a new quota.
 const keepingUpDivisor, admittedDivisor = 50, 4
 
+// Workers also move the jobs that fail to a queue without consumers. While a vhost has workers, such queues therefore go on
+// too, unless they are backlogs, with more than 1/backlogDivisor of the vhost. That ends once the vhost has grown by
+// 1/workedDivisor of its quota, so that other publishers leave room for released messages.
+const backlogDivisor, workedDivisor = 4, 8
+
 // releasedBytesMin lets the workers of a vhost with a small quota finish jobs that have larger results.
 const releasedBytesMin = 4 << 20
 
@@ -34,6 +39,9 @@ func (q Quota) IsReached() bool { return q.UsedBytes >= q.MaxBytes }
 // KeepingUpBytes returns the most that a queue with consumers may hold, and still go on at the quota.
 func (q Quota) KeepingUpBytes() int64 { return q.MaxBytes / keepingUpDivisor }
 
+// BacklogBytes returns the most that a queue without consumers may hold, and still go on beside workers.
+func (q Quota) BacklogBytes() int64 { return max(q.MaxBytes, q.UsedBytes) / backlogDivisor }
+
 func (q Quota) isAtCeiling() bool { return q.AdmittedBytes*admittedDivisor >= q.MaxBytes }
 
 // QuotaReport has an element for each group that a node leads, by ascending ID. It is empty while no vhost has a quota.
@@ -47,6 +55,10 @@ type GroupUsage struct {
 	// KeepingUp are the queues that go on at their vhost's quota, by ascending ID. It leaves out the vhosts that are
 	// far from it.
 	KeepingUp []mq.QueueID
+	// Backlogs are the queues that wait even beside workers, likewise.
+	Backlogs []mq.QueueID
+	// Worked are those of these vhosts in which a queue has both messages and consumers, in ascending order.
+	Worked []string
 }
 
 // VHostBytes is one group's part of a Quota's UsedBytes and AdmittedBytes.
@@ -54,7 +66,8 @@ type VHostBytes struct{ Used, Admitted int64 }
 
 func (u GroupUsage) equal(other GroupUsage) bool {
 	isSameLeader := u.Group == other.Group && u.Term == other.Term
-	return isSameLeader && maps.Equal(u.Bytes, other.Bytes) && slices.Equal(u.KeepingUp, other.KeepingUp)
+	hasSameQueues := slices.Equal(u.KeepingUp, other.KeepingUp) && slices.Equal(u.Backlogs, other.Backlogs)
+	return isSameLeader && hasSameQueues && maps.Equal(u.Bytes, other.Bytes) && slices.Equal(u.Worked, other.Worked)
 }
 
 // SetQuotaReport replaces the quotas, given as max-bytes by vhost, and this node's report. The caller calls it again when
@@ -90,12 +103,33 @@ func (t *Table) quotaFrameLocked() []byte {
 			frame = fields.AppendUint(frame, uint64(bytes.Admitted))
 		}
 
-		frame = fields.AppendUint(frame, uint64(len(u.KeepingUp)))
-		for _, id := range u.KeepingUp {
-			frame = fields.AppendUint(frame, uint64(id))
+		frame = appendQueueIDs(frame, u.KeepingUp)
+	}
+
+	// A node of the last release ignores the rest, and does not send it.
+	for _, u := range r {
+		frame = appendQueueIDs(frame, u.Backlogs)
+		frame = fields.AppendUint(frame, uint64(len(u.Worked)))
+		for _, vhost := range u.Worked {
+			frame = fields.AppendString(frame, vhost)
 		}
 	}
 	return frame
+}
+
+func appendQueueIDs(frame []byte, ids []mq.QueueID) []byte {
+	frame = fields.AppendUint(frame, uint64(len(ids)))
+	for _, id := range ids {
+		frame = fields.AppendUint(frame, uint64(id))
+	}
+	return frame
+}
+
+func readQueueIDs(p *fields.Reader) (ids []mq.QueueID) {
+	for range p.Count() {
+		ids = append(ids, mq.QueueID(p.Uint()))
+	}
+	return ids
 }
 
 // ReceiveQuotaReport handles a peer.FrameQuotaReport.
@@ -109,10 +143,15 @@ func (t *Table) ReceiveQuotaReport(from mq.NodeID, p *fields.Reader) {
 			vhost := p.Text()
 			u.Bytes[vhost] = VHostBytes{Used: int64(p.UpTo(bytesMax)), Admitted: int64(p.UpTo(bytesMax))}
 		}
-		for range p.Count() {
-			u.KeepingUp = append(u.KeepingUp, mq.QueueID(p.Uint()))
-		}
+		u.KeepingUp = readQueueIDs(p)
 		r = append(r, u)
+	}
+
+	for i := 0; i < len(r) && p.More(); i++ {
+		r[i].Backlogs = readQueueIDs(p)
+		for range p.Count() {
+			r[i].Worked = append(r[i].Worked, p.Text())
+		}
 	}
 
 	if p.Err() == nil {
@@ -198,12 +237,38 @@ func (t *Table) findGrowingLocked(atQuota map[string]bool) map[string]bool {
 	return growing
 }
 
+// findWorkedLocked returns those of the vhosts at their quota in which only the backlogs wait, and all backlogs. The
+// queues that keep up count as such, because they must still wait at their ceiling.
+func (t *Table) findWorkedLocked(v *meta.View, b *blockedQueues) (worked map[string]bool, backlogs map[mq.QueueID]bool) {
+	if v.Level() < meta.LevelWorkedQuota {
+		return nil, nil
+	}
+
+	worked, backlogs = map[string]bool{}, map[mq.QueueID]bool{}
+	for _, u := range t.groupUsage {
+		for _, vhost := range u.Worked {
+			q := t.quotas[vhost]
+			if b.atQuota[vhost] && (q.UsedBytes-t.lowestUsage[vhost])*workedDivisor < q.MaxBytes {
+				worked[vhost] = true
+			}
+		}
+		for _, id := range slices.Concat(u.Backlogs, u.KeepingUp) {
+			backlogs[id] = true
+		}
+	}
+	return worked, backlogs
+}
+
 func (b *blockedQueues) isAtQuota(v *meta.View, id mq.QueueID) bool {
 	if len(b.atQuota) == 0 || b.keepingUp[id] {
 		return false
 	}
+
 	q := v.QueueByID(id)
-	return q != nil && b.atQuota[q.VHost] && isBlockable(q)
+	if q == nil || !b.atQuota[q.VHost] || !isBlockable(q) {
+		return false
+	}
+	return b.backlogs[id] || q.IsStream() || !b.worked[q.VHost]
 }
 
 // IsAtQuota reports whether a vhost has reached its quota.

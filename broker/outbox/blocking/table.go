@@ -51,6 +51,8 @@ type blockedQueues struct {
 	atQuota     map[string]bool     // the vhosts that have reached their quota
 	keepingUp   map[mq.QueueID]bool // their queues that go on nevertheless
 	growing     map[string]bool     // those of the vhosts that have grown much at their quota
+	worked      map[string]bool     // those of the vhosts that have workers, and have not grown
+	backlogs    map[mq.QueueID]bool // the only queues that wait in these
 }
 
 func (b *blockedQueues) equal(other *blockedQueues) bool {
@@ -60,7 +62,9 @@ func (b *blockedQueues) equal(other *blockedQueues) bool {
 	return maps.Equal(b.onShortDisk, other.onShortDisk) &&
 		maps.Equal(b.atQuota, other.atQuota) &&
 		maps.Equal(b.keepingUp, other.keepingUp) &&
-		maps.Equal(b.growing, other.growing)
+		maps.Equal(b.growing, other.growing) &&
+		maps.Equal(b.worked, other.worked) &&
+		maps.Equal(b.backlogs, other.backlogs)
 }
 
 // New returns a Table that blocks nothing. It calls onChange, without a lock, whenever the blocked queues have changed.
@@ -85,6 +89,7 @@ func (t *Table) update(change func()) {
 	t.sumUsageLocked(v)
 	blocked.atQuota, blocked.keepingUp = t.findAtQuotaLocked(v)
 	blocked.growing = t.findGrowingLocked(blocked.atQuota)
+	blocked.worked, blocked.backlogs = t.findWorkedLocked(v, blocked)
 	if len(blocked.onShortDisk) == 0 && len(blocked.atQuota) == 0 {
 		blocked = nil
 	}

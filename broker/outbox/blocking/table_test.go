@@ -159,6 +159,22 @@ func TestQueuesThatKeepUpGoOnUntilTheCeiling(t *testing.T) {
 	}
 }
 
+func TestOnlyBacklogsWaitBesideWorkersUntilTheVHostGrows(t *testing.T) {
+	c := newCluster(t)
+	c.apply(t, meta.SetLevel(meta.LevelNewest))
+	backlog, failed := c.declare(t, "backlog"), c.declare(t, "failed")
+	for _, step := range []struct {
+		used   int64
+		worked []string
+		blocks bool
+	}{{5000, nil, true}, {5000, []string{"/"}, false}, {5125, []string{"/"}, true}} {
+		bytes := map[string]VHostBytes{"/": {Used: step.used}}
+		c.report("a", GroupUsage{Group: 1, Term: 1, Bytes: bytes, Backlogs: []mq.QueueID{backlog}, Worked: step.worked})
+		c.expectBlocked(t, backlog, true)
+		c.expectBlocked(t, failed, step.blocks)
+	}
+}
+
 func TestQuotaDelaysOnlyHandoversThatMultiply(t *testing.T) {
 	c := newCluster(t)
 	from, to := c.declare(t, "from"), c.declare(t, "to")

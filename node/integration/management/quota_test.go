@@ -1,10 +1,14 @@
 package management
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/rabbitmq/amqp091-go"
 
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -90,6 +94,37 @@ func TestExportKeepsQuotaOutOfRabbitMQsLimits(t *testing.T) {
 			n.ExpectCtl("", "clear_vhost_limits")
 			n.API("guest").Do(t, http.MethodPost, path, string(exported))
 			wantQuota(n, path, "/", 5e9)
+		}
+	})
+}
+
+func TestAWorkerMovesFailedJobsAtAQuota(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		const jobs, jobBytes = 100, 10 << 10
+		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
+		worker, publisher := n.Channel(), n.Channel()
+		nodetest.DeclareFilledQueue(t, worker, "orders", nil, jobs, jobBytes)
+		nodetest.Declare(t, worker, "failed")
+		n.ExpectCtl("", "set_vhost_limits", `{"max-bytes":500000}`)
+		nodetest.Await(t, "the quota", func() bool { return n.Broker.IsAtQuota("/") })
+
+		nodetest.MustSucceed(t, worker.Qos(1, 0, false))
+		nodetest.MustSucceed(t, publisher.Confirm(false))
+		deliveries, err := worker.Consume("orders", "", false, false, false, false, nil)
+		nodetest.MustSucceed(t, err)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for job := range jobs {
+			d := <-deliveries
+			if job%10 == 0 {
+				confirm, err := publisher.PublishWithDeferredConfirm("", "failed", false, false, amqp091.Publishing{Body: d.Body})
+				nodetest.MustSucceed(t, err)
+				if _, err := confirm.WaitContext(ctx); err != nil {
+					t.Fatalf("job %d was not moved: %v", job, err)
+				}
+			}
+			nodetest.MustSucceed(t, d.Ack(false))
 		}
 	})
 }

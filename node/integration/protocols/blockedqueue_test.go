@@ -331,8 +331,10 @@ func TestStalledConsumersCannotPassAQuota(t *testing.T) {
 			n.publish(publisher, queue, make([]byte, bodyBytes))
 			nodetest.PassTime(t, time.Second)
 		}
-		if excess := (n.Broker.QuotaUsage("/") - quota) / bodyBytes; excess != 3 {
-			t.Errorf("%d messages have passed the quota, want 3", excess)
+
+		// A quarter passes as keeping up. An eighth can pass beside workers, before its queue's consumer is known.
+		if excess := (n.Broker.QuotaUsage("/") - quota) / bodyBytes; excess < 3 || excess > 4 {
+			t.Errorf("%d messages have passed the quota, want 3 or 4", excess)
 		}
 	})
 }

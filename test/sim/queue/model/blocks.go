@@ -232,7 +232,8 @@ func (m *model) unconfirmedBytes(c *history.Connection, during span) (bytes int)
 	return bytes
 }
 
-// checkQuotaHolds checks that only a queue that keeps up accepts a publish while its vhost has long exceeded its quota.
+// checkQuotaHolds checks that a vhost which has long exceeded its quota accepts a publish only for a queue that keeps up,
+// or for a small one beside workers.
 func (m *model) checkQuotaHolds(x *history.Message) {
 	observed := span{From: x.From - BlockLag, To: x.To}
 	if x.Outcome != history.Done || !m.faults.onlyBlocksDelay(observed) || x.DedupKey != "" {
@@ -245,14 +246,28 @@ func (m *model) checkQuotaHolds(x *history.Message) {
 			continue
 		}
 
-		mayKeepUp := func(s *stay) bool {
-			return len(m.consumers[s.name]) > 0 && m.bytesAtLeast(s.name, observed) <= q.bytes/50
+		vhostBytes, mayHaveWorkers := m.vhostAtMost(observed)
+		mayGoOn := func(s *stay) bool {
+			own := m.bytesAtLeast(s.name, observed)
+			mayKeepUp := len(m.consumers[s.name]) > 0 && own <= q.bytes/50
+			mayBeSmall := own <= vhostBytes/4 && !m.hasConsumerThroughout(s.name, observed)
+			return mayKeepUp || mayHaveWorkers && mayBeSmall
 		}
-		allLag := func(alternatives []*stay) bool { return !slices.ContainsFunc(alternatives, mayKeepUp) }
+		allLag := func(alternatives []*stay) bool { return !slices.ContainsFunc(alternatives, mayGoOn) }
 		if slices.ContainsFunc(m.initialStays(x).required, allLag) {
 			m.addViolation(Obligation, "message %d was accepted at %v, although the vhost held its quota of %d bytes", x.ID, x.To, q.bytes)
 		}
 	}
+}
+
+// vhostAtMost bounds the bytes of all queues during a span, and reports whether one may have both messages and consumers.
+func (m *model) vhostAtMost(during span) (bytes int, mayHaveWorkers bool) {
+	for name := range m.staysByQueue {
+		own := m.bytesAtMost(name, during)
+		bytes += own
+		mayHaveWorkers = mayHaveWorkers || own > 0 && len(m.consumers[name]) > 0
+	}
+	return bytes, mayHaveWorkers
 }
 
 func (m *model) vhostBytesAtLeast(during span) (bytes int) {
