@@ -177,12 +177,12 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.trash = trash.New(trash.Options{
 		Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.Clock.EarliestMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased,
-		Streams: b.Queues, StreamGroups: b.trashStreamGroups, Quotas: b.Blocked.Quotas, LowOnMemory: b.Alarms.AnyLowOnMemory,
+		Streams: b.Queues, StreamGroups: b.trashStreamGroups, Quotas: b.Blocked.Quotas, CheckRoom: b.Blocked.CheckRoom, LowOnMemory: b.Alarms.AnyLowOnMemory,
 	})
 	b.operator.AfterPolicyChange = b.trash.EraseUnwantedAcks
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
-	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
+	b.relocator = relocate.New(relocateHost{b}, b.peers, b.Blocked, o.Log)
 	b.activeConsumers = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.comparedGroups, b.replica)
 	return b

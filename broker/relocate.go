@@ -29,6 +29,12 @@ func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID
 	return b.Queues.RelocateQueue(ctx, q, to)
 }
 
+// MayFit is false if this node knows that the disks of a group have no room for a copy of a queue.
+func (b *Broker) MayFit(q *meta.Queue, to mq.GroupID) bool {
+	s := b.Shard(q.Group)
+	return s == nil || b.Blocked.CheckRoom(q.ID, to, s.CopyBytes(q.ID, 0)) == nil
+}
+
 // EndAbandoned cancels the relocations whose coordinating node is gone. Call it about once a second.
 func (b *Broker) EndAbandoned(ctx context.Context) error { return b.relocator.EndAbandoned(ctx) }
 

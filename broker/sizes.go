@@ -40,12 +40,3 @@ func (b *Broker) StoredBytes() (bytes int64) {
 	}
 	return bytes
 }
-
-// ErasableBytes returns the size of the kept messages that can give way on this node. A standby cannot erase, so its kept
-// messages count as a backlog.
-func (b *Broker) ErasableBytes() int64 {
-	if b.View().IsPassive() {
-		return 0
-	}
-	return b.trash.KeptBytes()
-}

@@ -8,15 +8,16 @@ import (
 // NewStandby returns this node's part of the replication between a primary and its standby.
 func (b *Broker) NewStandby(n standby.Node) *standby.Service {
 	return standby.New(standby.Options{
-		Node:        n,
-		Peers:       b.peers,
-		Meta:        b.meta,
-		NowMs:       b.clock.LatestMs,
-		Log:         b.slog,
-		Limits:      b.limits,
-		Survey:      b.Queues.Survey,
-		AwaitAlarms: b.awaitAlarms,
-		LowOnDisk:   b.Alarms.LowOnDisk,
+		Node:            n,
+		Peers:           b.peers,
+		Meta:            b.meta,
+		NowMs:           b.clock.LatestMs,
+		Log:             b.slog,
+		Limits:          b.limits,
+		Survey:          b.Queues.Survey,
+		AwaitAlarms:     b.awaitAlarms,
+		LowOnDisk:       b.Alarms.LowOnDisk,
+		MessageBytesMax: b.Blocked.MessageBytesMax,
 	})
 }
 

@@ -186,7 +186,8 @@ func (c *Cluster) openWAL() error {
 	}
 	dir := filepath.Join(c.cfg.DataDir, walDir)
 	w, err := raftlog.OpenWAL(c.cfg.Background.LogFiles(), dir, raftlog.Options{
-		Log: c.log, Fatal: c.cfg.Fatal, Stalls: c.cfg.Stalls, OnWrite: c.cfg.Background.NoteLogWrite, Known: walGroups, OwnThread: c.cfg.LogThread,
+		Log: c.log, Fatal: c.cfg.Fatal, Stalls: c.cfg.Stalls, OnWrite: c.cfg.Background.NoteLogWrite, OnFull: c.cfg.Background.NoteRefusal,
+		Known: walGroups, OwnThread: c.cfg.LogThread,
 		FileBytes:  cmp.Or(c.cfg.LogFileBytes, raftlog.FileBytesFor(c.DiskBytes())),
 		CacheBytes: min(16*c.cfg.LogCacheBytes, c.cfg.LogMemory.Limit()/2), Memory: c.cfg.LogMemory,
 	})

@@ -75,6 +75,8 @@ type Config struct {
 	Files vfs.FS
 	// Background paces the I/O on Files that no client waits for. Default: one that paces nothing.
 	Background *background.Scheduler
+	// DiskSpace returns the free bytes and the size of the disk of DataDir. Default: what its file system says.
+	DiskSpace func() (free, size int64)
 	// LogThread makes a dedicated thread write the WAL; see vfs.Syncer.
 	LogThread bool
 	// Fatal exits the process after an error such as a failed fsync, when continuing would violate
@@ -121,6 +123,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Files == nil {
 		c.Files = vfs.OS{}
+	}
+	if c.DiskSpace == nil {
+		c.DiskSpace = func() (free, size int64) { return measureDisk(c.DataDir) }
 	}
 	if c.Background == nil {
 		c.Background = background.New(c.Files)

@@ -24,7 +24,7 @@ func (c *Cluster) ReplaceFullFollowers(ctx context.Context) {
 		if !isFull || !c.requestReplacement(ctx, g, asked) {
 			continue
 		}
-		fitsBeside := c.freeBytesOrZero() >= asked.Bytes+gainMin
+		fitsBeside := c.freeBytes() >= asked.Bytes+gainMin
 		if fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
 			continue
 		}
@@ -63,7 +63,7 @@ func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([
 	if g != nil && c.onFullFollower != nil && g.IsTooLargeFor(f) {
 		c.onFullFollower(ctx, g.ID(), from, f.Bytes)
 	}
-	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytesOrZero)), nil
+	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytes)), nil
 }
 
 // OnFullFollower sets what a leader calls if its messages exceed bytesMax, and so cannot replace those of a full

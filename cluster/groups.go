@@ -146,7 +146,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		FollowerReads:     o.FollowerReads,
 		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
 		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
-		FreeBytes: c.freeBytes, FreeBytesMin: uint64(c.freeBytesMin()),
+		FreeBytes: c.freeBytes, FreeBytesMin: c.freeBytesMin(),
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
 	c.groups.register(t)

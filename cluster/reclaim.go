@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"math"
 
 	"warren/cluster/raftgroup"
 	"warren/storage/raftlog"
@@ -18,15 +17,16 @@ type Reclaiming struct {
 }
 
 // Reclaim takes one step towards freeing the disk space that no message needs, and reports whether another
-// should follow at once. The groups take turns, because each needs free space to work in.
+// should follow, or is unfinished. The groups take turns, because each needs free space to work in.
 func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
-	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: c.freeBytesOrZero, CopyBytesMax: c.shareCopyBytes(how.CopyBytesMax)}
+	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: c.freeBytes, CopyBytesMax: c.shareCopyBytes(how.CopyBytesMax)}
 	if !how.IsUrgent {
 		shortage.GainMin = raftlog.FileBytesFor(c.DiskBytes())
 	}
 	var stalled []raftgroup.Reclaimed
 	for _, g := range c.groups.all() {
 		r := g.Reclaim(ctx, shortage)
+		more = more || g.IsReclaiming()
 		if !r.Progressed {
 			stalled = append(stalled, r)
 		} else if r.GarbageBytes > 0 {
@@ -34,7 +34,7 @@ func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
 		}
 	}
 	if c.wal != nil {
-		c.wal.Shrink(c.freeBytesOrZero())
+		c.wal.Shrink(c.freeBytes())
 		more = more || c.releaseLogReserve(stalled)
 	}
 	return more
@@ -58,18 +58,10 @@ func (c *Cluster) shareCopyBytes(bytesMax func() int64) func() int64 {
 	}
 }
 
-// RetainedBytes returns the unused space in the groups' files that the last Reclaim has left.
-func (c *Cluster) RetainedBytes() (bytes int64) {
-	for _, g := range c.groups.all() {
-		bytes += g.RetainedBytes()
-	}
-	return bytes
-}
-
 // releaseLogReserve gives up the WAL's unused files if the groups can free more than that with their space.
 // Another program may have taken all other space, including that of the ballast.
 func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released bool) {
-	free, reserve := c.freeBytesOrZero(), c.wal.ReserveBytes()
+	free, reserve := c.freeBytes(), c.wal.ReserveBytes()
 	garbage := int64(0)
 	for _, r := range stalled {
 		lacksSpace := free < r.NeededBytes+reserve
@@ -84,51 +76,35 @@ func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released boo
 	return true
 }
 
-// UsualLogBytes returns the space of the files that a busy WAL always has. It allocates and frees them one by one.
-func (c *Cluster) UsualLogBytes() int64 {
-	const usualFiles = 4
-	return usualFiles * raftlog.FileBytesFor(c.DiskBytes())
-}
-
-// SurplusLogBytes returns the space that the WAL takes beyond UsualLogBytes. Snapshots will free it.
-func (c *Cluster) SurplusLogBytes() int64 {
+// LogBytes returns the space that the WAL takes.
+func (c *Cluster) LogBytes() int64 {
 	if c.wal == nil {
 		return 0
 	}
-	return max(0, c.wal.Stats().FileBytes-c.UsualLogBytes())
+	return c.wal.Stats().FileBytes
 }
 
-// DiskBytes returns the size of the data directory's disk. A disk that cannot be measured counts as large.
+// DiskBytes returns the size of the data directory's disk.
 func (c *Cluster) DiskBytes() int64 {
-	_, size, err := c.diskSpace()
-	if err != nil || size == 0 {
-		return math.MaxInt64
-	}
-	return int64(min(size, math.MaxInt64))
+	_, size := c.cfg.DiskSpace()
+	return size
 }
 
 // freeBytesMin returns the space that an incoming snapshot must leave free.
 func (c *Cluster) freeBytesMin() int64 { return min(raftlog.WALFileBytes, c.DiskBytes()/64) }
 
 // freeBytes returns the free space on the data directory's disk.
-func (c *Cluster) freeBytes() (uint64, error) {
-	free, _, err := c.diskSpace()
-	return free, err
+func (c *Cluster) freeBytes() int64 {
+	free, _ := c.cfg.DiskSpace()
+	return free
 }
 
-func (c *Cluster) freeBytesOrZero() int64 {
-	free, err := c.freeBytes()
-	if err != nil {
-		return 0
+// measureDisk is the default of Config.DiskSpace. A disk that cannot be measured has room.
+func measureDisk(dir string) (free, size int64) {
+	const unlimited = 1 << 56
+	f, s, err := vfs.Space(dir)
+	if err != nil || s == 0 {
+		return unlimited, unlimited
 	}
-	return int64(min(free, math.MaxInt64/2))
-}
-
-func (c *Cluster) diskSpace() (free, size uint64, err error) {
-	measure := c.cfg.Tuning.DiskSpace
-	if measure != nil {
-		free, size = measure()
-		return free, size, nil
-	}
-	return vfs.Space(c.cfg.DataDir)
+	return int64(min(f, unlimited)), int64(min(s, unlimited))
 }

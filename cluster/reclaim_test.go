@@ -32,7 +32,7 @@ func TestUnfinishedStepsShareTheHeadroom(t *testing.T) {
 		for gid := range uint64(4) {
 			g, err := n.OpenGroup(gid+1, &slowLinker{released: released}, raftgroup.Options{Bootstrap: []string{n.id}})
 			clustertest.Must(t, err)
-			g.Reclaim(t.Context(), raftgroup.Shortage{FreeBytes: n.freeBytesOrZero})
+			g.Reclaim(t.Context(), raftgroup.Shortage{FreeBytes: n.freeBytes})
 			granted += copyBytesMax()
 		}
 

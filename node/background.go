@@ -112,7 +112,7 @@ func (n *Node) maintainContents(ctx context.Context) {
 	n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
 	n.warnFailed("recording a clock that was ahead", n.recordClockAhead(ctx))
 	n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
-	n.warnFailed("erasing kept messages for a standby with a full disk", n.giveWayToStandby(ctx))
+	n.warnFailed("erasing kept messages for the disk of a standby", n.giveWayToStandby(ctx))
 	n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
 }
 
@@ -217,6 +217,7 @@ func (n *Node) renewIncarnationLoop(ctx context.Context) {
 // onAlarm blocks or unblocks the publishers of this node, and through the broker informs the other nodes.
 // As in RabbitMQ, a client that is already blocked is not notified of a new reason.
 func (n *Node) onAlarm(alarm mq.Alarm) {
+	n.diskKeeper.Wake()
 	n.broker.SetAlarm(alarm)
 	n.events.SetAlarms(alarm.Memory, alarm.Disk)
 	if !alarm.Raised() {

@@ -32,6 +32,7 @@ import (
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/clock"
+	"warren/node/disk"
 	"warren/node/events"
 	"warren/node/fitness"
 	"warren/node/groups"
@@ -116,16 +117,17 @@ func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*prepa
 func (p *preparedNode) build() (*Node, error) {
 	n, cfg := p.node, p.node.cfg
 	n.audit = audit.New(cfg.Name, cfg.Audit)
-	n.alarm = alarm.New(&cfg, n.slog)
+	n.diskMeter = disk.NewMeter(&cfg, n.slog)
+	n.alarm = alarm.New(&cfg, n.diskMeter, n.slog)
 	cfg.Advice = append(p.advice, cfg.Advice...)
 	n.slog.Info("starting Warren", "version", reportedVersion(), "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
 	n.logConfigWarnings(&cfg)
-	n.alarm.ReleaseBallast() // the log needs free space to open
+	n.diskMeter.ReleaseBallast() // the log needs free space to open
 	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
 	p.cluster.Stalls = raftlog.NewStalls()
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.backgroundIO = n.newBackgroundIO(files)
-	p.cluster.Background = n.backgroundIO.Scheduler
+	p.cluster.Background, p.cluster.DiskSpace = n.backgroundIO, n.diskSpace
 	c, err := cluster.New(p.cluster, n.slog)
 	if err != nil {
 		return nil, err
@@ -156,10 +158,7 @@ func (p *preparedNode) build() (*Node, error) {
 	p.logNames.SetDirectory(logDirectory{n.broker, c})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	n.pager = n.newPager(n.backgroundIO.Files(background.Bodies))
-	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
-	n.roomMaker = n.newRoomMaker()
-	n.shortage = n.newShortageWatcher()
-	n.alarm.OnHeadroom, n.alarm.NeedsReclaim = n.setHeadroom, n.roomMaker.NeedsReclaim
+	n.diskKeeper = n.newDiskKeeper()
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, n.backgroundIO.Files(background.Streams), n.fatal, n.slog)
 	n.diskGuard = n.newDiskGuard(p.cluster.Stalls, files)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
@@ -208,12 +207,6 @@ func (n *Node) newPager(files vfs.FS) *segment.Pager {
 	return p
 }
 
-// unwrittenBytes returns the disk space that the accepted messages still need. Those in the outboxes are written
-// twice: to the log, and to a segment.
-func (n *Node) unwrittenBytes() int64 {
-	return n.pager.Unsaved() + 2*n.alarm.Budget.Account(budget.Outboxes).Used()
-}
-
 // buildServices creates the services for operators and other nodes. It needs the components that build
 // creates.
 func (n *Node) buildServices(plan *recovery.Plan) {
@@ -231,9 +224,9 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	}
 	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle, n.suspendPorts)
 	n.reporter = &report.Reporter{
-		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
+		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Disk: n.diskKeeper, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
-		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager, BackgroundIO: n.backgroundIO.Scheduler,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager, BackgroundIO: n.backgroundIO,
 		Misrouted: n.recorder.Misrouted.Load, AwaitsOwnName: n.awaitsOwnName.Load, Clock: n.clock,
 		DiskStalledFor: n.diskGuard.StalledFor, DisksPaused: n.disksPaused,
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"path/filepath"
 
-	"warren/cluster"
 	"warren/cluster/identity"
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -27,7 +26,7 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		Clock:          n.clock,
 		View:           func() *meta.View { return n.broker.View() },
 		UnreachableFor: n.cluster.UnreachableFor,
-		Disk:           n.alarm.Disk,
+		Disk:           n.diskMeter.Measure,
 		Serving:        n.serving.Load,
 		Usage:          n.usageOf,
 		Trends:         n.trends,
@@ -68,31 +67,3 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 	}
 	return report, err
 }
-
-// reclaimDisk implements alarm.Monitor.Reclaim.
-func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
-	n.recorder.Reclaim()
-	more = n.reclaimTransient(ctx, alarm)
-
-	followsErasure := n.roomMaker.BeginReclaim()
-	if followsErasure {
-		defer func() { n.roomMaker.EndReclaim(n.cluster.RetainedBytes()) }()
-	}
-
-	// The watcher must also learn of a reclaim during an alarm, which can last although the disk has a little headroom.
-	isUrgent := n.shortage.TakeUrgency()
-	how := cluster.Reclaiming{IsUrgent: isUrgent || followsErasure, CopyBytesMax: n.copyBytesMax}
-	if alarm {
-		how = cluster.Reclaiming{IsUrgent: true}
-	}
-
-	more = n.cluster.Reclaim(ctx, how) || more
-	if isUrgent {
-		n.shortage.NoteReclaimed(n.alarm.DiskHeadroom())
-	}
-	return more
-}
-
-// copyBytesMax returns what a compaction may write before the disk alarm. The copies take space before the originals are
-// deleted, and must leave enough for the log and for the messages that arrive meanwhile.
-func (n *Node) copyBytesMax() int64 { return n.alarm.DiskHeadroom() / 3 }

@@ -121,14 +121,11 @@ func wrapWebAMQP(c *settings.Config, ln net.Listener) net.Listener {
 func (n *Node) frontendConfig(c *settings.Config) frontend.Config {
 	return frontend.Config{
 		Version: reportedVersion(), MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
-		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
-		Clock:       n.clock,
-		SpareMemory: n.alarm.SpareMemory,
-		FreeDisk: func() uint64 {
-			free, _, _ := n.alarm.Disk()
-			return free
-		},
-		DiskHeadroom: n.alarm.DiskHeadroom,
+		Entrance:     frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
+		Clock:        n.clock,
+		SpareMemory:  n.alarm.SpareMemory,
+		FreeDisk:     func() uint64 { return uint64(n.diskMeter.Measure().Available()) },
+		DiskHeadroom: n.diskHeadroom,
 		CPUScarcity:  n.cfg.CPUScarcity,
 		ConsumerMax:  c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,

@@ -24,6 +24,7 @@ import (
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/clock"
+	"warren/node/disk"
 	"warren/node/events"
 	"warren/node/fitness"
 	"warren/node/groups"
@@ -38,10 +39,10 @@ import (
 	"warren/node/recovery"
 	"warren/node/report"
 	"warren/node/settings"
-	"warren/node/shortage"
 	"warren/node/site"
 	"warren/node/statistics"
 	"warren/node/tunnel"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/segment"
 )
@@ -79,13 +80,13 @@ type Node struct {
 	pager   *segment.Pager
 	// transientPager pages out transient and exclusive queues.
 	transientPager *segment.Pager
-	backgroundIO   backgroundIO
+	backgroundIO   *background.Scheduler
 	logins         *login.Backends
 	audit          *audit.Trail
 	events         *events.Publisher
 	alarm          *alarm.Monitor
-	shortage       *shortage.Watcher
-	roomMaker      *shortage.RoomMaker
+	diskMeter      *disk.Meter
+	diskKeeper     *disk.Keeper
 	clients        *frontend.Server
 	spool          *spool.Spool
 
@@ -299,8 +300,7 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.renewIncarnationLoop)
 	startTask(func(ctx context.Context) { n.maintenance.Evacuate(ctx, reconcileInterval) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
-	startTask(n.shortage.Run)
-	startTask(n.roomMaker.Run)
+	startTask(n.diskKeeper.Run)
 	startTask(n.broker.MeasureQuotas)
 	startTask(n.broker.Trash().EraseExpired)
 	startTask(n.fitness.Run)
@@ -317,6 +317,7 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.broker.Restart.Run)
 	n.broker.Restart.AwaitDecision(ctx)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
+	n.diskMeter.NoteOpened()
 	if err == nil {
 		err = n.awaitLevel(ctx) // only now, because a node that restored disks do not list gets no metadata before it registers
 	}

@@ -13,6 +13,7 @@ import (
 	"warren/mq"
 	"warren/node/admin"
 	"warren/node/alarm"
+	"warren/node/disk"
 	"warren/node/groups"
 	"warren/node/links"
 	"warren/node/listener"
@@ -37,6 +38,7 @@ type Parts struct {
 	TransientPager    *segment.Pager
 	Login             func(context.Context, mq.Credentials) (mq.User, error) // as for a client
 	Alarm             *alarm.Monitor
+	Disk              *disk.Meter
 	Clients           *frontend.Server
 	Groups            *groups.Replicas
 	Leaders           *groups.Leaders
@@ -71,6 +73,7 @@ func (n *Node) parts(ports *listener.Set) *Parts {
 		Pager:             n.pager,
 		TransientPager:    n.transientPager,
 		Alarm:             n.alarm,
+		Disk:              n.diskMeter,
 		Clients:           n.clients,
 		Groups:            n.groups,
 		Leaders:           n.leaders,

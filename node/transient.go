@@ -16,8 +16,6 @@ import (
 const (
 	// transientDir is the directory in the data directory to which transient queues are paged out.
 	transientDir = "transient"
-	// transientHeadroomMin is the space above the disk alarm that paging leaves. It exceeds what one page-out writes.
-	transientHeadroomMin = 16 << 20
 	// Near the disk alarm and during it, the files of transient queues are compacted below these utilizations.
 	transientShortagePercent, transientAlarmPercent = 50, 90
 	// transientReclaimWait is how long they may delay the reclaiming of other space.
@@ -42,9 +40,7 @@ func (n *Node) newTransientPager(files vfs.FS) *segment.Pager {
 
 // checkTransientPageOut returns why transient queues must not be paged out, or nil.
 func (n *Node) checkTransientPageOut() error {
-	// They must not raise the disk alarm, because memory may still have room for them.
-	_, diskAlarm := n.alarm.Raised()
-	if diskAlarm || n.alarm.DiskHeadroom() <= transientHeadroomMin || !n.shortage.MayPageTransient() {
+	if !n.diskKeeper.MayPage(n.transientPager.ScratchBytes()) {
 		return errors.New("the disk has too little free space")
 	}
 	return nil
@@ -58,8 +54,7 @@ func (n *Node) reclaimTransient(ctx context.Context, alarm bool) (more bool) {
 
 	limits := segment.Compaction{BelowPercent: transientShortagePercent, Bytes: n.copyBytesMax()}
 	if alarm {
-		free, _, _ := n.alarm.Disk()
-		limits = segment.Compaction{BelowPercent: transientAlarmPercent, Bytes: int64(free / 2)}
+		limits = segment.Compaction{BelowPercent: transientAlarmPercent, Bytes: n.diskMeter.Measure().Available() / 2}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, transientReclaimWait)

@@ -66,6 +66,7 @@ const (
 const (
 	FrameDiskReport  = 37 + iota // the queues that fill the sender's disk
 	FrameQuotaReport             // what the vhosts with a quota hold in the groups that the sender leads
+	FrameRoom                    // the room on the sender's disk, and what the sender has reserved on the disks of others
 )
 
 // SomeRefusedTyped is a flag of two bits in a result's code: queue.AppendTypedSpans follows the result.

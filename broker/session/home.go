@@ -213,6 +213,8 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 		h.Alarms.ReceiveAlarm(from, p)
 	case peer.FrameDiskReport:
 		h.Alarms.Blocked.ReceiveDiskReport(from, p)
+	case peer.FrameRoom:
+		h.Alarms.Blocked.ReceiveRoom(from, p)
 	case peer.FrameQuotaReport:
 		h.Alarms.Blocked.ReceiveQuotaReport(from, p)
 	case peer.FrameDirect, peer.FrameDirectBodyRef, peer.FrameDirectTaken:

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"container/heap"
-	"math"
 	"slices"
 
 	"warren/broker/admin/trash"
@@ -11,11 +10,9 @@ import (
 )
 
 const (
-	// Messages that are being erased anyway count before all others. Those that a replay has yet to send go last.
-	ageOfErased, ageOfReplayed = 0, math.MaxInt64
 	// Large recurring sets have ages below recurringAgeMax, so they push out no other entry. The largest goes first. A small
 	// one would free little, and has its age like any other set.
-	recurringAgeMax, largeRecurringBytes = 1 << 30, 16 << 20
+	recurringAgeMax = 1 << 30
 	// A queue has thousands of sets of acknowledged messages. They are joined into portions of this part of a request.
 	ackedPortionDivisor = 64
 )
@@ -32,19 +29,20 @@ func (s *Replica) KeptBytes() int64 {
 }
 
 // OldestKept implements trash.Group. It measures only what it returns, because that takes time for each message.
-func (s *Replica) OldestKept(v *meta.View, sinceMs, bytes int64) (portions []trash.Portion) {
+func (s *Replica) OldestKept(v *meta.View, order trash.Order, bytes int64) (portions []trash.Portion) {
 	if s.streams != nil {
-		return s.oldestKeptOfStreams(v, sinceMs, bytes)
+		return s.oldestKeptOfStreams(v, order, bytes)
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var oldest keptCursors
-	for q := range s.state.KeepingQueues() {
-		oldest = s.appendKeptCursors(oldest, v, q)
+	oldest := slices.DeleteFunc(s.keptCursors(v), func(c *keptCursor) bool { return order.SinceMs > 0 && !c.isRemovedSince(order.SinceMs) })
+	for _, c := range oldest {
+		if c.set != nil && c.age == order.LastMs && order.LastMs != 0 {
+			c.age = trash.AgeOfNewestLarge
+		}
 	}
-	oldest = slices.DeleteFunc(oldest, func(c *keptCursor) bool { return c.removedMs() < sinceMs || sinceMs > 0 && c.age == ageOfReplayed })
 	heap.Init(&oldest)
 
 	for remaining := bytes; remaining > 0 && len(oldest) > 0; {
@@ -61,6 +59,31 @@ func (s *Replica) OldestKept(v *meta.View, sinceMs, bytes int64) (portions []tra
 	return portions
 }
 
+// NewestLargeMs implements trash.Group.
+func (s *Replica) NewestLargeMs(v *meta.View) (newestMs int64) {
+	bytesAt := map[int64]int64{} // the queues of an entry share its time
+	if s.streams != nil {
+		for _, p := range s.keptOfStreams(v) {
+			bytesAt[p.Age] += p.StoredBytes
+		}
+	} else {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, c := range s.keptCursors(v) {
+			if c.set != nil && !c.set.Cause.Recurs() {
+				bytesAt[c.age] += int64(c.set.Weight())
+			}
+		}
+	}
+
+	for ms, bytes := range bytesAt {
+		if bytes >= trash.LargeBytes {
+			newestMs = max(newestMs, ms)
+		}
+	}
+	return newestMs
+}
+
 // keptCursor is a set of the trash, or the acknowledged messages of a queue that have not been listed yet.
 type keptCursor struct {
 	queue *queue.Queue
@@ -69,11 +92,18 @@ type keptCursor struct {
 	acks  []queue.TimedSet
 }
 
-func (c *keptCursor) removedMs() int64 {
-	if c.age != ageOfErased && c.set != nil && c.set.Cause.Recurs() {
-		return c.set.SinceMs
+func (c *keptCursor) isRemovedSince(ms int64) bool {
+	if c.age != trash.AgeOfErased && c.set != nil && c.set.Cause.Recurs() {
+		return c.set.SinceMs >= ms
 	}
-	return c.age
+	return c.age >= ms && c.age != trash.AgeOfReplayed
+}
+
+func (c *core) keptCursors(v *meta.View) (cursors keptCursors) {
+	for q := range c.state.KeepingQueues() {
+		cursors = c.appendKeptCursors(cursors, v, q)
+	}
+	return cursors
 }
 
 // appendKeptCursors appends all that a queue keeps, unless it is being undone, or the queue is changing its group.
@@ -87,8 +117,8 @@ func (c *core) appendKeptCursors(cursors keptCursors, v *meta.View, q *queue.Que
 		isOfDeletion := set.Entry == queue.DeletionEntry
 		switch {
 		case isDeleted && deletion == nil, isOfDeletion && isDeleted && deletion.Ended:
-			cursors = append(cursors, &keptCursor{queue: q, age: ageOfErased, set: set})
-		case set.Cause.Recurs() && set.Weight() >= largeRecurringBytes:
+			cursors = append(cursors, &keptCursor{queue: q, age: trash.AgeOfErased, set: set})
+		case set.Cause.Recurs() && set.Weight() >= trash.LargeBytes:
 			cursors = append(cursors, &keptCursor{queue: q, age: max(1, recurringAgeMax-int64(set.Weight()>>10)), set: set})
 		case set.Weight() == 0: // an undo has taken all its messages
 		case q.IsUndoing(set.Entry) && !set.Cause.Recurs():
@@ -107,7 +137,7 @@ func (c *core) appendKeptCursors(cursors keptCursors, v *meta.View, q *queue.Que
 
 func ageOfAcked(q *queue.Queue, set *queue.TimedSet) int64 {
 	if r := q.LatestRecall(); q.IsRecalling() && r.IsReplay && set.ToMs >= r.Period.FromMs {
-		return ageOfReplayed
+		return trash.AgeOfReplayed
 	}
 	return set.ToMs
 }
@@ -132,7 +162,7 @@ func (c *core) takePortion(from *keptCursor, ackedBytes int64) trash.Portion {
 		}
 
 		from.age = ageOfAcked(q, &from.acks[0])
-		reachesReplay := from.age == ageOfReplayed && p.Age != ageOfReplayed
+		reachesReplay := from.age == trash.AgeOfReplayed && p.Age != trash.AgeOfReplayed
 		if p.StoredBytes >= ackedBytes || reachesReplay {
 			return p
 		}

@@ -48,6 +48,13 @@ func (s *Replica) QueueBytes(id mq.QueueID) int64 {
 	return s.bodies.Bytes(uint64(id))
 }
 
+// CopyBytes returns the size of what a move of a queue copies from seq on, which includes its kept messages.
+func (s *Replica) CopyBytes(id mq.QueueID, seq mq.Seq) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bodies.BytesFrom(uint64(id), uint64(seq))
+}
+
 // DispatchingTerm is like Leading, but false until the nodes have reported their consumers to a new leader.
 func (s *Replica) DispatchingTerm() (term uint64, ok bool) {
 	s.withLeader(func(l *leader) { term, ok = l.term, l.opened })

@@ -133,8 +133,8 @@ func (c *core) keptStreamBytes(v *meta.View) (bytes int64) {
 	return bytes
 }
 
-// oldestKeptOfStreams is OldestKept for a stream group.
-func (c *core) oldestKeptOfStreams(v *meta.View, sinceMs, bytes int64) (portions []trash.Portion) {
+// keptOfStreams returns all that can give way in a stream group.
+func (c *core) keptOfStreams(v *meta.View) (portions []trash.Portion) {
 	c.streams.InspectAll(func(id mq.QueueID, st *stream.Stream) {
 		for _, set := range st.KeptSets() {
 			if !set.IsJoining {
@@ -149,7 +149,17 @@ func (c *core) oldestKeptOfStreams(v *meta.View, sinceMs, bytes int64) (portions
 			portions = append(portions, trash.Portion{Queue: id, Group: c.group, Age: deletion.AtMs, Size: size})
 		}
 	})
-	portions = slices.DeleteFunc(portions, func(p trash.Portion) bool { return p.Age < sinceMs || p.StoredBytes == 0 })
+	return slices.DeleteFunc(portions, func(p trash.Portion) bool { return p.StoredBytes == 0 })
+}
+
+// oldestKeptOfStreams is OldestKept for a stream group.
+func (c *core) oldestKeptOfStreams(v *meta.View, order trash.Order, bytes int64) []trash.Portion {
+	portions := slices.DeleteFunc(c.keptOfStreams(v), func(p trash.Portion) bool { return p.Age < order.SinceMs })
+	for i := range portions {
+		if portions[i].Age == order.LastMs {
+			portions[i].Age = trash.AgeOfNewestLarge
+		}
+	}
 	sortby.StableFunc(portions, func(a, b trash.Portion) int { return cmp.Compare(a.Age, b.Age) })
 
 	n := 0

@@ -34,6 +34,9 @@ type report struct {
 	LagMs     int64    `json:",omitempty"`
 	FirstCopy bool     `json:",omitempty"`
 	Problem   string   `json:",omitempty"`
+	// MessageBytesMax is set while a standby's disk is too full. It is the size of all messages above which that has no
+	// room for kept ones. A purge does not change it much, so it is still valid after one.
+	MessageBytesMax int64 `json:",omitempty"`
 }
 
 // record is the last stored report of a cluster.
@@ -54,7 +57,8 @@ func (r record) repeats(old record) bool {
 	isSamePair := r.Pairing == old.Pairing && r.SinceMs == old.SinceMs
 	hasSameHealth := r.FirstCopy == old.FirstCopy && (r.Problem == "") == (old.Problem == "")
 	hasSimilarLag := milliseconds(r.LagMs-old.LagMs).Abs() < recordInterval
-	return isSamePair && hasSameHealth && hasSimilarLag && old.age(r.AtMs).Abs() < recordInterval
+	hasSimilarRoom := min(r.MessageBytesMax, old.MessageBytesMax) >= max(r.MessageBytesMax, old.MessageBytesMax)/8*7
+	return isSamePair && hasSameHealth && hasSimilarLag && hasSimilarRoom && old.age(r.AtMs).Abs() < recordInterval
 }
 
 func readSetting[T any](v *meta.View, name string) (value T, found bool) {

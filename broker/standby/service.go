@@ -64,6 +64,8 @@ type Options struct {
 	Survey      func(context.Context, []*meta.Queue) map[mq.QueueID]peer.QueueStat
 	AwaitAlarms func(context.Context, mq.GroupID) error
 	LowOnDisk   func(mq.GroupID) bool
+	// MessageBytesMax is blocking.Table.MessageBytesMax.
+	MessageBytesMax func() int64
 }
 
 // Service serves the feed and the operator's commands on one node. It is safe for concurrent use.

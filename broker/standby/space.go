@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -43,17 +44,29 @@ var (
 // diskAlarmText lets a primary recognise a disk alarm in a standby's report.
 const diskAlarmText = "this standby has a disk alarm"
 
-// FullSinceMs returns the oldest replication point of the standbys that a disk alarm has stopped, or 0 if there is none.
-func FullSinceMs(v *meta.View, nowMs int64) (sinceMs int64) {
+// Room is what all standbys of a cluster can keep. They cannot erase anything themselves.
+type Room struct {
+	// MessageBytesMax is the lowest of those that are too full, or 0 if there is none.
+	MessageBytesMax int64
+	// FullSinceMs is the oldest replication point of those that a disk alarm has stopped, or 0 if there is none.
+	FullSinceMs int64
+}
+
+// RoomOf returns what the standbys have reported recently.
+func RoomOf(v *meta.View, nowMs int64) (room Room) {
 	for _, r := range recordsOf(v, stateOf(v), standbyPrefix) {
-		if r.age(nowMs) > recordLifetime || !strings.Contains(r.Problem, diskAlarmText) {
+		if r.age(nowMs) > recordLifetime {
 			continue
 		}
 
-		pointMs := nowMs - r.age(nowMs).Milliseconds() - r.LagMs
-		sinceMs = min(cmp.Or(sinceMs, pointMs), pointMs)
+		if bytes := min(r.MessageBytesMax, math.MaxInt64/2); bytes > 0 {
+			room.MessageBytesMax = min(cmp.Or(room.MessageBytesMax, bytes), bytes)
+		}
+		if pointMs := r.AtMs - r.LagMs; strings.Contains(r.Problem, diskAlarmText) {
+			room.FullSinceMs = min(cmp.Or(room.FullSinceMs, pointMs), pointMs)
+		}
 	}
-	return sinceMs
+	return room
 }
 
 // prune drops the messages that the round's images no longer have, as far as the state allows.

@@ -115,6 +115,8 @@ func (w *primaryWatcher) report(ctx context.Context, v *meta.View) error {
 	}
 	if st.Test {
 		r.Problem = "it was promoted for a test, and copies nothing"
+	} else {
+		r.MessageBytesMax = w.MessageBytesMax()
 	}
 	url, site, err := w.send(ctx, p, request{Op: opHello, Report: r, Describe: withoutCredentials(templateOf(p.URLs))}, helloTimeout)
 	switch {

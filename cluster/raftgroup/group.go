@@ -72,7 +72,6 @@ type Group struct {
 	growthTurn growthTurn
 
 	reclaiming      atomic.Bool         // a request is in reclaimRequests, or is being served
-	retainedBytes   atomic.Int64        // see RetainedBytes
 	reclaimRequests chan reclaimRequest // cap 1
 	shortage        shortageState
 }

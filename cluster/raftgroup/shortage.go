@@ -20,8 +20,6 @@ const (
 	snapshotSlackBytes = 64 << 10
 	// stepWaitMax is how long Reclaim waits. A step can block until another group has freed space.
 	stepWaitMax = 3 * time.Second
-	// unknownBytes is more than a group has, and small enough to be added up.
-	unknownBytes = 1 << 50
 )
 
 // Shortage describes a disk that is short of space.
@@ -77,15 +75,6 @@ func (g *Group) Reclaim(ctx context.Context, s Shortage) Reclaimed {
 // IsReclaiming reports whether a step is unfinished.
 func (g *Group) IsReclaiming() bool { return g.reclaiming.Load() }
 
-// RetainedBytes returns the unused space in the group's files that the last step has left, for lack of room or because
-// a reader still needs it. While a step is unfinished, that may be any of it.
-func (g *Group) RetainedBytes() int64 {
-	if g.reclaiming.Load() {
-		return unknownBytes
-	}
-	return g.retainedBytes.Load()
-}
-
 // serveReclaim runs in runSnapshots.
 func (g *Group) serveReclaim(ctx context.Context, r reclaimRequest) {
 	result, err := g.reclaimStep(ctx, r.shortage)
@@ -109,7 +98,6 @@ func (g *Group) reclaimStep(ctx context.Context, s Shortage) (Reclaimed, error) 
 	if compacted.Files > 0 {
 		use, snapshotErr = g.replaceSnapshots(ctx, m, s)
 	}
-	g.retainedBytes.Store(compacted.GarbageBytes + max(use.heldBytes, use.pinnedBytes))
 	result := Reclaimed{
 		Progressed:   compacted.Files > 0,
 		GarbageBytes: compacted.GarbageBytes + use.heldBytes + max(0, use.logBytes-use.writeBytes),

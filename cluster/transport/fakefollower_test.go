@@ -107,7 +107,7 @@ type fakeFollower struct {
 	store     *snapshot.Store
 	tr        *Transport
 	counters  FetchCounters
-	freeBytes uint64
+	freeBytes int64
 	installs  chan uint64 // the indexes of the snapshots passed to Raft
 	work      sync.WaitGroup
 }
@@ -121,7 +121,7 @@ func newFakeFollowerOn(t testing.TB, fs *vfs.Mem) *fakeFollower {
 		Health: new(Health),
 		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), OnClose: func(*Transport) {},
 		Snapshots: f.store, BulkTimeout: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
-		FreeBytes: func() (uint64, error) { return f.freeBytes, nil },
+		FreeBytes: func() int64 { return f.freeBytes },
 	})
 	f.work.Go(f.runRaft)
 	t.Cleanup(f.stop)

@@ -148,12 +148,8 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 // checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and
 // logged.
 func (t *Transport) checkFreeSpace(neededBytes int64) error {
-	free, err := t.FreeBytes()
-	if err != nil {
-		return fmt.Errorf("read the free disk space: %w", err)
-	}
-	reserved := cmp.Or(t.FreeBytesMin, freeSpaceMin)
-	if free < reserved || uint64(neededBytes) > free-reserved {
+	free, reserved := t.FreeBytes(), cmp.Or(t.FreeBytesMin, freeSpaceMin)
+	if neededBytes < 0 || neededBytes > free-reserved { // a peer's sizes can overflow
 		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, neededBytes, free, reserved)
 	}
 	return nil

@@ -101,12 +101,12 @@ type Options struct {
 	// Limits are lowered by tests.
 	Limits tuning.Limits
 
-	Snapshots    *snapshot.Store        // stores incoming snapshots
-	BulkTimeout  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
-	Rate         *Limiter               // shared by the node
-	Fetches      *FetchCounters         // shared by the node
-	FreeBytes    func() (uint64, error) // free disk space
-	FreeBytesMin uint64                 // what a snapshot must leave of it; 0 selects freeSpaceMin
+	Snapshots    *snapshot.Store // stores incoming snapshots
+	BulkTimeout  time.Duration   // idle timeout of bulk connections; 0: bulkIdleTimeout
+	Rate         *Limiter        // shared by the node
+	Fetches      *FetchCounters  // shared by the node
+	FreeBytes    func() int64    // free disk space
+	FreeBytesMin int64           // what a snapshot must leave of it; 0 selects freeSpaceMin
 }
 
 var (

@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 28865c3e99523bd5c83f4915222295a78beee0f9b1c53807f80d453d1236a119
+# Chart: ecbaf59d92c95e59c4da83ce1895734e4c401aa98ee8f1e4109db7f8f13609b9
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

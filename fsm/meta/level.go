@@ -25,6 +25,7 @@ const (
 	LevelWorkedQuota    = 30 // leaders name the backlogs of a vhost at its quota
 	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements
 	LevelCheckedRestore = 30 // leaders tell a restore what their queues have
+	LevelRoom           = 30 // nodes tell each other how much room their disks have
 )
 
 // LevelOldest is the level of the last release, and the lowest at which this build serves.

@@ -275,6 +275,17 @@ func StreamGroups(v *View) []Group {
 	return slices.DeleteFunc(v.Groups(), func(g Group) bool { return !g.ID.Streams() })
 }
 
+// ShareOfGroups returns the fraction of the groups of which a node has a replica.
+func (v *View) ShareOfGroups(node mq.NodeID) float64 {
+	groups, held := v.Groups(), 0
+	for _, g := range groups {
+		if slices.Contains(g.Replicas, node) {
+			held++
+		}
+	}
+	return float64(held) / float64(max(1, len(groups)))
+}
+
 // MarkGroupStarted returns the operation that records that all initial members have started a group.
 func MarkGroupStarted(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
 

@@ -56,6 +56,9 @@ type DiskOutlook struct {
 	// KeptBytes is the size of the trash and of kept acknowledged messages, which give way to others. A standby cannot
 	// erase them, and counts them in StoredBytes.
 	KeptBytes int64 `json:"kept_bytes,omitempty"`
+	// LogBytes is the size of the Raft log, and ReservedBytes the part of the headroom that moves of queues are about to take.
+	LogBytes      int64 `json:"log_bytes,omitempty"`
+	ReservedBytes int64 `json:"reserved_bytes,omitempty"`
 	// Growth is the change of StoredBytes per second, during the last minute.
 	Growth int64 `json:"growth_bytes_per_second"`
 	// SecondsLeft is how long RoomBytes lasts at that Growth. It is nil if that is longer than a year.

@@ -12,7 +12,7 @@ import (
 const (
 	// A disk is nearly full when less than 1/nearlyFullDivisor of the space for messages is left, and less than
 	// nearlyFullBytes.
-	nearlyFullDivisor, nearlyFullBytes = 5, 20 << 30
+	nearlyFullDivisor, nearlyFullBytes = 4, 20 << 30
 	nearQuotaPercent                   = 80
 )
 

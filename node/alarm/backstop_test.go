@@ -28,7 +28,7 @@ func startContainer(t *testing.T, watermark float64) *container {
 		MemoryUsed:  func() (uint64, bool) { return c.used.Load() << 20, true },
 		SocketBytes: func() uint64 { return c.sockets.Load() << 20 },
 		TotalMemory: func() uint64 { return c.total.Load() << 20 },
-		DiskSpace:   func(string) (uint64, uint64, bool) { return 0, 0, false },
+		meter:       meterOf(t, func() (uint64, uint64, bool) { return 0, 0, false }),
 	}
 	c.setMemoryLimit(watermark, 0)
 	go c.Run(t.Context(), func(mq.Alarm) {})

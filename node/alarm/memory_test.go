@@ -27,11 +27,10 @@ func withFakeProcess(t *testing.T, f func(t *testing.T, p *fakeProcess)) {
 	simtime.Test(t, func(t *testing.T) {
 		p := &fakeProcess{}
 		free := func() { p.collections.Add(1); p.garbage.Store(0) }
-		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, slog.New(slog.DiscardHandler))
+		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, roomyMeter(t), slog.New(slog.DiscardHandler))
 		p.totalMemory, p.TotalMemory = 4<<30, nil // the backstop measures once a second with that much to spare
 		p.queues = p.Budget.Account(budget.MemoryQueues)
 		p.MemoryUsed = func() (uint64, bool) { p.readings.Add(1); return uint64(p.queues.Used() + p.garbage.Load()), true }
-		p.DiskSpace = func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true }
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go p.Run(ctx, func(alarm mq.Alarm) {
@@ -96,9 +95,9 @@ func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
 func TestUnwrittenBodiesCountAsUsedDiskSpace(t *testing.T) {
 	m := &Monitor{
 		MemoryUsed: func() (uint64, bool) { return 0, true },
-		DiskSpace:  func(string) (uint64, uint64, bool) { return 10 << 30, 100 << 30, true },
-		Unwritten:  func() int64 { return 9 << 30 },
+		meter:      meterOf(t, func() (uint64, uint64, bool) { return 10 << 30, 100 << 30, true }),
 	}
+	m.meter.Unwritten = func() int64 { return 9 << 30 }
 	m.poll()
 	if _, disk := m.Raised(); !disk {
 		t.Error("disk alarm not raised, although unwritten bodies need most of the free space")

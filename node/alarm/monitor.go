@@ -1,5 +1,4 @@
-// Package alarm monitors a node's memory and disk space, and keeps a ballast file that it deletes when the
-// disk is full. It does not know the publishers that an alarm blocks.
+// Package alarm raises the alarms for a node's memory and disk space. It does not know the publishers that they block.
 package alarm
 
 import (
@@ -17,20 +16,19 @@ import (
 	"warren/internal/tick"
 	"warren/management/api"
 	"warren/mq"
+	"warren/node/disk"
 	"warren/node/memory"
 	"warren/node/settings"
-	"warren/storage/vfs"
 )
 
 const (
 	// checkInterval is how often memory and disk space are measured.
 	checkInterval = time.Second
+	// lowDiskInterval is how often a disk without headroom is measured. Publishers may resume at any time.
+	lowDiskInterval = 50 * time.Millisecond
 	// clearFraction is the hysteresis that keeps an alarm from flapping. Memory use must fall below this
 	// fraction of its limit, and free disk space must rise correspondingly above its limit.
 	clearFraction = 0.95
-	// By default, the smaller of diskFreeDefault and diskFreeFraction of the disk must stay free.
-	diskFreeDefault  = 2 << 30
-	diskFreeFraction = 0.05
 	// softLimitFraction is the garbage collector's soft limit as a fraction of the memory limit. A collector
 	// that waits for the heap to double uses twice the live memory, so garbage alone would raise the alarm.
 	softLimitFraction = 0.85
@@ -41,12 +39,9 @@ const (
 
 // Monitor raises an alarm while this node is low on memory or disk space.
 type Monitor struct {
-	dir  string // a directory on the monitored disk
-	slog *slog.Logger
-	wake chan struct{} // cap 1
-
-	alarmChanged chan struct{} // cap 1: wakes watchDisk
-	reclaimDue   chan struct{} // cap 1: wakes runReclaim
+	meter *disk.Meter
+	slog  *slog.Logger
+	wake  chan struct{} // cap 1
 
 	gc           collector     // owned by Run
 	socketBytes  atomic.Uint64 // the last result of SocketBytes
@@ -55,34 +50,19 @@ type Monitor struct {
 
 	memoryAlarms, diskAlarms, backstops atomic.Uint64 // see Engagements
 
-	mu              sync.Mutex
-	totalMemory     uint64  // bytes of memory that this process may use; 0 if unknown
-	memoryFraction  float64 // of totalMemory
-	memoryBytes     uint64  // overrides memoryFraction unless 0
-	diskFreeBytes   uint64  // 0 selects the default
-	alarmState              // current
-	lastReported    alarmState
-	ballast         ballast
-	ballastFailedAt time.Time                   // when creating or resizing the ballast last failed
-	inodes          func() (free, total uint64) // may be nil
-	setSoftLimit    func(bytes uint64)
+	mu             sync.Mutex
+	totalMemory    uint64  // bytes of memory that this process may use; 0 if unknown
+	memoryFraction float64 // of totalMemory
+	memoryBytes    uint64  // overrides memoryFraction unless 0
+	alarmState             // current
+	lastReported   alarmState
+	setSoftLimit   func(bytes uint64)
 
 	// Budget is the node's memory for messages. It follows the memory high watermark.
 	Budget *budget.Budget
 
-	// MemoryUsed and DiskSpace measure in bytes, and return false if they fail. Tests replace them before Run.
+	// MemoryUsed measures in bytes, and returns false if it fails. Tests replace it before Run.
 	MemoryUsed func() (uint64, bool)
-	DiskSpace  func(dir string) (free, size uint64, ok bool)
-	// Unwritten, if set before Run, returns the disk space that accepted messages will need once they are
-	// written.
-	Unwritten func() int64
-	// Reclaim, if set before Run, frees some unused disk space, and reports whether another call would free more.
-	// alarm means that publishers are blocked.
-	Reclaim func(ctx context.Context, alarm bool) (more bool)
-	// NeedsReclaim, if set before Run, reports whether Reclaim is needed although the margin is free.
-	NeedsReclaim func() bool
-	// OnHeadroom, if set before Run, receives the free space above the limit after each measurement. It must not block.
-	OnHeadroom func(bytes int64)
 	// SocketBytes, if set before Run, returns the kernel's memory for the sockets of clients.
 	SocketBytes func() uint64
 	// TotalMemory, if set before Run, returns the memory that this process may use now, or 0 if that is unknown.
@@ -94,19 +74,11 @@ type Monitor struct {
 type alarmState struct{ memory, disk, measurementFailed bool }
 
 // New returns a Monitor with the limits of a configuration.
-func New(c *settings.Config, log *slog.Logger) *Monitor {
+func New(c *settings.Config, meter *disk.Meter, log *slog.Logger) *Monitor {
 	m := &Monitor{
-		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
-		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
+		meter: meter, slog: log, totalMemory: c.TotalMemory(),
+		MemoryUsed: memory.Used, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		gc: collector{freeMemory: c.FreeMemory}, TotalMemory: c.TotalMemory,
-		inodes: inodeCounter(c.DataDir), alarmChanged: make(chan struct{}, 1), reclaimDue: make(chan struct{}, 1),
-	}
-	if measure := c.Tuning.DiskSpace; measure != nil {
-		m.inodes = nil
-		m.DiskSpace = func(string) (free, size uint64, ok bool) {
-			free, size = measure()
-			return free, size, true
-		}
 	}
 	m.Configure(c)
 	return m
@@ -114,21 +86,15 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 
 // Configure applies the limits of a configuration.
 func (m *Monitor) Configure(c *settings.Config) {
-	disk := c.DiskFreeLimitBytes
-	if disk == 0 {
+	diskLimit := c.DiskFreeLimitBytes
+	if diskLimit == 0 {
 		m.mu.Lock()
-		disk = uint64(c.DiskFreeLimitMemory * float64(m.totalMemory))
+		diskLimit = uint64(c.DiskFreeLimitMemory * float64(m.totalMemory))
 		m.mu.Unlock()
 	}
-	m.setMinDiskFree(disk)
+	m.meter.SetLimit(diskLimit)
 	m.setMemoryLimit(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
 	m.Wake()
-}
-
-// diskFree returns the bytes available to an unprivileged user on the disk of dir, and the disk's size.
-func diskFree(dir string) (free, size uint64, ok bool) {
-	free, size, err := vfs.Space(dir)
-	return free, size, err == nil
 }
 
 // memoryLimitLocked returns the memory use above which publishers are blocked, if it is known.
@@ -182,12 +148,21 @@ func formatReason(resource string, measured bool, format string, bytes, limit ui
 	return "low on " + resource + ": " + fmt.Sprintf(format, bytes>>20, limit>>20)
 }
 
-// diskLimitLocked returns the number of bytes that must stay free on a disk of the given size.
-func (m *Monitor) diskLimitLocked(size uint64) uint64 {
-	if m.diskFreeBytes > 0 {
-		return m.diskFreeBytes
+// checkDiskLocked updates the disk alarm and returns its reason, or "".
+func (m *Monitor) checkDiskLocked() string {
+	s := m.meter.Measure()
+	lacksBytes, lacksInodes := m.disk, m.disk
+	// Less free space is worse, so limit and value swap places.
+	m.updateAlarmLocked(&lacksBytes, !s.IsUnknown, true, float64(s.Limit), float64(s.Available()))
+	m.updateAlarmLocked(&lacksInodes, !s.IsUnknown, s.InodeLimit > 0, float64(s.InodeLimit), float64(s.FreeInodes))
+	m.disk = lacksBytes || lacksInodes
+	switch {
+	case lacksBytes:
+		return formatReason("disk", !s.IsUnknown, "%d MiB free, the minimum is %d MiB", uint64(s.Available()), uint64(s.Limit))
+	case lacksInodes:
+		return fmt.Sprintf("low on disk: %d inodes free, the minimum is %d", s.FreeInodes, s.InodeLimit)
 	}
-	return min(diskFreeDefault, uint64(diskFreeFraction*float64(size)))
+	return ""
 }
 
 // updateAlarmLocked raises one alarm above its limit, and clears it below clearFraction of the limit or when
@@ -218,6 +193,7 @@ func (m *Monitor) applyMemoryLimitLocked() {
 	limit, known := m.memoryLimitLocked()
 	m.observed.watermark.Store(limit)
 	m.observed.total.Store(m.totalMemory)
+	m.meter.SetMemory(m.totalMemory, limit)
 	if known {
 		m.Budget.SetWatermark(limit)
 	}
@@ -231,18 +207,11 @@ func (m *Monitor) applyMemoryLimitLocked() {
 	m.setSoftLimit(limit)
 }
 
-func (m *Monitor) setMinDiskFree(bytes uint64) {
-	m.mu.Lock()
-	m.diskFreeBytes = bytes
-	m.mu.Unlock()
-}
-
 // Limits returns the limits in effect, with the default disk limit resolved.
 func (m *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, size, _ := m.DiskSpace(m.dir)
-	return m.memoryFraction, m.memoryBytes, m.diskLimitLocked(size)
+	return m.memoryFraction, m.memoryBytes, uint64(m.meter.Measure().Limit)
 }
 
 // Run checks memory and disk until ctx ends. It calls notify when the alarm is raised, changes its
@@ -253,18 +222,14 @@ func (m *Monitor) Run(ctx context.Context, notify func(mq.Alarm)) {
 	watchers.Go(func() { m.runBackstop(ctx) })
 	watchers.Go(func() { m.followTotalMemory(ctx) })
 	watchers.Go(func() { m.watchDisk(ctx) })
-	if m.Reclaim != nil {
-		watchers.Go(func() { m.runReclaim(ctx) })
-	}
 	due := tick.After(checkInterval)
 	for queuesGrowing := false; ; {
 		if !queuesGrowing {
-			m.ReleaseBallast()
-			m.refillBallast()
+			m.meter.ReleaseBallast()
+			m.meter.RefillBallast()
 		}
 		m.collectGarbage()
 		if alarm, changed := m.poll(); changed {
-			await.Wake(m.alarmChanged)
 			notify(alarm)
 		}
 		if queuesGrowing && !await.For(ctx, growthCheckInterval) {
@@ -280,6 +245,22 @@ func (m *Monitor) Run(ctx context.Context, notify func(mq.Alarm)) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// watchDisk wakes Run as soon as the disk alarm is due.
+func (m *Monitor) watchDisk(ctx context.Context) {
+	for ctx.Err() == nil {
+		s := m.meter.Measure()
+		if !s.IsLow() {
+			await.For(ctx, s.MeasureInterval())
+			continue
+		}
+
+		if _, isRaised := m.Raised(); !isRaised {
+			m.Wake()
+		}
+		await.For(ctx, lowDiskInterval)
 	}
 }
 
@@ -299,7 +280,7 @@ func (m *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
 
 // SetDiskFreeLimit sets the minimum free disk space, until the node stops. 0 selects the default.
 func (m *Monitor) SetDiskFreeLimit(bytes uint64) {
-	m.setMinDiskFree(bytes)
+	m.meter.SetLimit(bytes)
 	m.Wake()
 }
 
@@ -324,8 +305,8 @@ func (m *Monitor) Describe(info *api.NodeInfo) {
 	defer m.mu.Unlock()
 	info.Memory, _ = m.MemoryUsed()
 	info.MemoryLimit, _ = m.memoryLimitLocked()
-	free, size, _ := m.DiskSpace(m.dir)
-	info.DiskFree, info.DiskLimit = free, m.diskLimitLocked(size)
+	s := m.meter.Measure()
+	info.DiskFree, info.DiskLimit = uint64(s.Free), uint64(s.Limit)
 	info.MemoryAlarm, info.DiskAlarm = m.memory, m.disk
 	info.SocketMemory, info.Backstop = m.socketBytes.Load(), m.Budget.Backstop().Engaged()
 }

@@ -1,21 +1,44 @@
 package alarm
 
 import (
+	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"warren/internal/simtime"
 	"warren/management/api"
+	"warren/node/disk"
 	"warren/node/memory"
 	"warren/node/settings"
 )
+
+func meterOf(t *testing.T, measure func() (free, size uint64, ok bool)) *disk.Meter {
+	c := settings.Config{DataDir: t.TempDir(), BallastBytes: 1}
+	c.Tuning.DiskSpace = func() (free, size uint64) { return 0, 0 } // which leaves out the inodes of the real disk
+	m := disk.NewMeter(&c, slog.New(slog.DiscardHandler))
+	m.Stat = func() (free, size uint64, err error) {
+		free, size, ok := measure()
+		if !ok {
+			err = errors.ErrUnsupported
+		}
+		return free, size, err
+	}
+	return m
+}
+
+func roomyMeter(t *testing.T) *disk.Meter {
+	return meterOf(t, func() (uint64, uint64, bool) { return 1 << 40, 1 << 40, true })
+}
 
 func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 	used := uint64(700)
 	m := &Monitor{
 		totalMemory: 1000, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
-		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true },
+		meter:      meterOf(t, func() (uint64, uint64, bool) { return 1 << 40, 1 << 40, true }),
 	}
 	for _, c := range []struct {
 		used uint64
@@ -33,7 +56,7 @@ func TestAlarmHysteresis(t *testing.T) {
 	m := &Monitor{
 		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
-		DiskSpace:  func(string) (uint64, uint64, bool) { return free, 100 << 30, true },
+		meter:      meterOf(t, func() (uint64, uint64, bool) { return free, 100 << 30, true }),
 	}
 	for _, c := range []struct {
 		usedMiB, freeMiB uint64
@@ -59,12 +82,12 @@ func TestAlarmHysteresis(t *testing.T) {
 func TestDefaultLimitOnSmallDisk(t *testing.T) {
 	m := &Monitor{
 		MemoryUsed: func() (uint64, bool) { return 0, true },
-		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true },
+		meter:      meterOf(t, func() (uint64, uint64, bool) { return 1 << 30, 10 << 30, true }),
 	}
 	if got := pollReason(m); got != "" {
 		t.Errorf("alarm with 1 of 10 GiB free: %s", got)
 	}
-	m.setMinDiskFree(2 << 30)
+	m.meter.SetLimit(2 << 30)
 	if got := pollReason(m); got == "" {
 		t.Error("no alarm below the configured limit")
 	}
@@ -72,10 +95,11 @@ func TestDefaultLimitOnSmallDisk(t *testing.T) {
 
 func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 	m := &Monitor{
-		memoryBytes: 1, diskFreeBytes: 1 << 40,
-		MemoryUsed: func() (uint64, bool) { return 0, false },
-		DiskSpace:  func(string) (uint64, uint64, bool) { return 0, 0, false },
+		memoryBytes: 1,
+		MemoryUsed:  func() (uint64, bool) { return 0, false },
+		meter:       meterOf(t, func() (uint64, uint64, bool) { return 0, 0, false }),
 	}
+	m.meter.SetLimit(1 << 40)
 	if got := pollReason(m); got != "" {
 		t.Error(got)
 	}
@@ -87,12 +111,12 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	m := &Monitor{
 		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, readable },
-		DiskSpace: func(string) (uint64, uint64, bool) {
+		meter: meterOf(t, func() (uint64, uint64, bool) {
 			if !readable {
 				return 0, 0, false
 			}
 			return free, 100 << 30, true
-		},
+		}),
 	}
 	for _, c := range []struct {
 		name             string
@@ -129,21 +153,18 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	}
 }
 
-func TestSystemMemoryAndDiskMeasurements(t *testing.T) {
+func TestSystemMemoryMeasurements(t *testing.T) {
 	if memory.Total() < 64<<20 {
 		t.Errorf("total memory = %d bytes, want at least 64 MiB", memory.Total())
 	}
 	if used, ok := memory.Used(); !ok || used < 1<<20 {
 		t.Errorf("Used() = %d, %v; want at least 1 MiB", used, ok)
 	}
-	if free, size, ok := diskFree(t.TempDir()); !ok || free == 0 || free > size {
-		t.Errorf("diskFree() = %d, %d, %v; want a valid measurement", free, size, ok)
-	}
 }
 
 func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 	softLimit := uint64(1)
-	m := &Monitor{totalMemory: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
+	m := &Monitor{meter: roomyMeter(t), totalMemory: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
 	for _, c := range []struct {
 		fraction float64
 		bytes    uint64
@@ -170,7 +191,7 @@ func pollReason(m *Monitor) string {
 func TestDiskLimitRelativeToMemory(t *testing.T) {
 	c := settings.Default()
 	c.DataDir, c.DiskFreeLimitMemory = t.TempDir(), 0.5
-	m := New(&c, nil)
+	m := New(&c, roomyMeter(t), nil)
 	if m.totalMemory == 0 {
 		t.Skip("total memory is unknown")
 	}
@@ -178,13 +199,13 @@ func TestDiskLimitRelativeToMemory(t *testing.T) {
 		t.Errorf("disk limit = %d, want half of %d", got, m.totalMemory)
 	}
 	c.DiskFreeLimitBytes = 7
-	if _, _, got := New(&c, nil).Limits(); got != 7 {
+	if _, _, got := New(&c, roomyMeter(t), nil).Limits(); got != 7 {
 		t.Errorf("disk limit = %d, want the configured 7", got)
 	}
 }
 
 func TestEnvironmentShowsChangedLimits(t *testing.T) {
-	m := &Monitor{DiskSpace: func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true }}
+	m := &Monitor{meter: meterOf(t, func() (uint64, uint64, bool) { return 1 << 30, 10 << 30, true })}
 	m.setMemoryLimit(0, 7<<20)
 	var c settings.Config
 	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes, c.DiskFreeLimitBytes = m.Limits()
@@ -197,4 +218,17 @@ func TestEnvironmentShowsChangedLimits(t *testing.T) {
 			t.Errorf("the environment lacks %v: %v", want, all)
 		}
 	}
+}
+
+func TestFastWriterIsNoticedAtTheLimit(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		start := time.Now()
+		freeMiB := func() uint64 { return uint64(max(0, 900-time.Since(start).Milliseconds())) }
+		m := &Monitor{wake: make(chan struct{}, 1), meter: meterOf(t, func() (uint64, uint64, bool) { return freeMiB() << 20, 1000 << 20, true })}
+		go m.watchDisk(t.Context())
+		<-m.wake
+		if got := freeMiB(); got < 40 || got >= 50 {
+			t.Errorf("the alarm was checked with %d MiB free", got)
+		}
+	})
 }

@@ -92,8 +92,7 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	s.rebalancing = count[from]-count[to] > 1
 	switch {
 	case s.rebalancing:
-		s.requestedMoves.Add(1)
-		s.startMoveLocked(ctx, randomQueue(v, mq.GroupID(from), s.requestedUpTo), mq.GroupID(to))
+		s.startMoveLocked(ctx, queuesOf(v, mq.GroupID(from), s.requestedUpTo), mq.GroupID(to), &s.requestedMoves)
 	case v.SpreadPending():
 		return []meta.Op{meta.MarkSpreadDone()}
 	}
@@ -111,8 +110,7 @@ func (s *Spreader) relieveLocked(ctx context.Context, v *meta.View) {
 		busy, idle := uint64(pair.busy), uint64(pair.idle)
 		fuller, _, isLarge := placement.Imbalance(map[uint64]int{busy: count()[busy], idle: count()[idle]})
 		if isLarge && fuller == busy {
-			s.reliefMoves.Add(1)
-			s.startMoveLocked(ctx, randomQueue(v, pair.busy, s.longLivedUpTo), pair.idle)
+			s.startMoveLocked(ctx, queuesOf(v, pair.busy, s.longLivedUpTo), pair.idle, &s.reliefMoves)
 			return
 		}
 	}
@@ -138,9 +136,25 @@ func (s *Spreader) reliefPairs(v *meta.View) (pairs []reliefPair) {
 	return pairs
 }
 
-func (s *Spreader) startMoveLocked(ctx context.Context, q *meta.Queue, to mq.GroupID) {
-	s.moveInProgress = true
-	go s.relocateQueue(ctx, q, to) // ends within relocateTimeout
+// startMoveLocked moves one of the queues that fit on the disks of a group. The choice is random, so that a queue that
+// cannot move does not block the others.
+func (s *Spreader) startMoveLocked(ctx context.Context, queues []*meta.Queue, to mq.GroupID, moves *atomic.Uint64) {
+	for _, i := range rand.Perm(len(queues)) {
+		if s.broker.MayFit(queues[i], to) {
+			moves.Add(1)
+			s.moveInProgress = true
+			go s.relocateQueue(ctx, queues[i], to) // ends within relocateTimeout
+			return
+		}
+	}
+
+	s.postponeLocked()
+	s.slog.Info("no queue can move to another Raft group, because its disks lack room for a copy; retrying later", "to", uint64(to), "retry", s.backoff)
+}
+
+func (s *Spreader) postponeLocked() {
+	s.backoff = min(max(2*s.backoff, spreadWaitMin), spreadWaitMax)
+	s.nextMoveAt = time.Now().Add(s.backoff)
 }
 
 // fillGroupOps returns the request that gives a new group its part of the queues, if there are enough. It is the
@@ -195,16 +209,14 @@ func (s *Spreader) allNodesAvailable() bool {
 	return true
 }
 
-// randomQueue returns one of the queues that countQueues counts for a group. The choice is random, so that a queue that
-// cannot move does not block the others.
-func randomQueue(v *meta.View, g mq.GroupID, upTo mq.QueueID) *meta.Queue {
-	var queues []*meta.Queue
+// queuesOf returns the queues that countQueues counts for a group.
+func queuesOf(v *meta.View, g mq.GroupID, upTo mq.QueueID) (queues []*meta.Queue) {
 	for q := range v.QueuesOf(g) {
 		if q.Role == meta.ClientQueue && q.ID <= upTo {
 			queues = append(queues, q)
 		}
 	}
-	return queues[rand.IntN(len(queues))]
+	return queues
 }
 
 func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) {
@@ -218,8 +230,7 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 		s.backoff = 0
 		return
 	}
-	s.backoff = min(max(2*s.backoff, spreadWaitMin), spreadWaitMax) // even a failed move blocks the queue's clients
-	s.nextMoveAt = time.Now().Add(s.backoff)
+	s.postponeLocked() // even a failed move blocks the queue's clients
 	if ctx.Err() == nil {
 		s.slog.Info("failed to move a queue to another Raft group; retrying later", "vhost", q.VHost, "queue", q.Name, "to", uint64(to), "retry", s.backoff, "err", err)
 	}

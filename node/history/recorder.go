@@ -28,6 +28,7 @@ import (
 	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
+	"warren/node/disk"
 	"warren/node/logging"
 	"warren/node/peers"
 	"warren/storage/vfs"
@@ -51,8 +52,8 @@ type Config struct {
 	View         func() *meta.View
 	// UnreachableFor returns how long a node has had no connection to this one.
 	UnreachableFor func(id string) time.Duration
-	// Disk returns the free bytes, the limit of the disk alarm, and the size of the disk.
-	Disk func() (free, limit, size uint64)
+	// Disk measures the disk of Dir.
+	Disk func() disk.Space
 	// Serving reports whether the node has current metadata, and accepts clients.
 	Serving func() bool
 	// Examine diagnoses the whole cluster.

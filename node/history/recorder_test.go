@@ -18,6 +18,7 @@ import (
 	"warren/management/timeline"
 	"warren/mq/basic"
 	"warren/mq/format"
+	"warren/node/disk"
 	"warren/node/peers"
 	"warren/storage/vfs"
 )
@@ -41,8 +42,10 @@ func openRecorder(dir string, headroom uint64) *Recorder {
 		View:    func() *meta.View { return view },
 		Serving: func() bool { return true },
 		Usage:   func(string, string) Usage { return Usage{} },
-		Disk:    func() (free, limit, size uint64) { return alarmLimit + headroom, alarmLimit, 200 << 20 },
-		Log:     slog.New(slog.DiscardHandler),
+		Disk: func() disk.Space {
+			return disk.Space{Free: alarmLimit + int64(headroom), Limit: alarmLimit, Size: 200 << 20}
+		},
+		Log: slog.New(slog.DiscardHandler),
 	})
 }
 

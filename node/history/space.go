@@ -16,17 +16,17 @@ const (
 
 // mayWrite reports whether a write can neither raise the disk alarm, nor take the space that queues need during one.
 func (r *Recorder) mayWrite(bytes int) bool {
-	free, limit, _ := r.cfg.Disk()
-	if free < limit {
-		return free > alarmSpareBytes
+	s := r.cfg.Disk()
+	if s.Headroom() < 0 {
+		return s.Available() > alarmSpareBytes
 	}
-	return free-limit > 2*uint64(bytes)+spareBytes
+	return s.Headroom() > 2*int64(bytes)+spareBytes
 }
 
 func (r *Recorder) ringLimit() int64 {
-	free, limit, size := r.cfg.Disk()
-	available := free - min(free, limit) + uint64(r.rare.size()+r.flood.size())
-	return int64(max(ringBytesMin, min(ringBytesMax, size/100, available/8)))
+	s := r.cfg.Disk()
+	available := max(0, s.Headroom()) + r.rare.size() + r.flood.size()
+	return max(ringBytesMin, min(ringBytesMax, s.Size/100, available/8))
 }
 
 func (r *Recorder) rings() []*recordRing {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/node/disk"
 )
 
 const (
@@ -75,19 +76,23 @@ func (r *Reporter) observeGrowth() {
 		return
 	}
 	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
-	queued, _ := r.measureMessages()
+	queued, _ := r.measureMessages(r.Disk.Account())
 	r.growth.observe(time.Now(), queued)
 }
 
-// measureMessages separates the kept messages, whose growth cannot fill the disk.
-func (r *Reporter) measureMessages() (queued, kept int64) {
-	stored, kept := r.Broker.StoredBytes(), r.Broker.ErasableBytes()
-	return max(0, stored-kept), kept
+// measureMessages separates the kept messages, whose growth cannot fill the disk. A standby cannot erase them, so there
+// they count as a backlog.
+func (r *Reporter) measureMessages(a *disk.Account) (queued, kept int64) {
+	if !r.Broker.View().IsPassive() {
+		kept = a.Kept
+	}
+	return max(0, r.Broker.StoredBytes()-kept), kept
 }
 
 func (r *Reporter) diskOutlook() api.DiskOutlook {
-	d := api.DiskOutlook{Node: r.Config().Name, HeadroomBytes: r.Alarm.DiskHeadroom()}
-	d.StoredBytes, d.KeptBytes = r.measureMessages()
+	a := r.Disk.Account()
+	d := api.DiskOutlook{Node: r.Config().Name, HeadroomBytes: max(0, a.Headroom()), LogBytes: a.Log, ReservedBytes: a.Reserved}
+	d.StoredBytes, d.KeptBytes = r.measureMessages(a)
 	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
 	d.Growth = r.growth.perSecond(time.Now(), d.StoredBytes)
 

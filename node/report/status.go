@@ -18,6 +18,7 @@ import (
 	"warren/node/admin"
 	"warren/node/alarm"
 	"warren/node/clock"
+	"warren/node/disk"
 	"warren/node/fitness"
 	"warren/node/groups"
 	"warren/node/membership"
@@ -39,6 +40,7 @@ type Reporter struct {
 	TransientPager *segment.Pager
 	BackgroundIO   *background.Scheduler
 	Alarm          *alarm.Monitor
+	Disk           *disk.Keeper
 	Fitness        *fitness.Monitor
 	Clock          *clock.Clock
 	Members        *membership.Manager

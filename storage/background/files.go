@@ -32,7 +32,7 @@ type pacedFS struct {
 func (fs pacedFS) Create(name string) (vfs.File, error) {
 	f, err := fs.FS.Create(name)
 	if err != nil {
-		return nil, err
+		return nil, fs.s.noteResult(err)
 	}
 
 	fs.s.unflushed.forget(name)
@@ -101,16 +101,17 @@ func (f *pacedFile) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
 	f.noteWritten(f.position, n)
 	f.position += int64(n)
-	return n, err
+	return n, f.s.noteResult(err)
 }
 
 func (f *pacedFile) WriteAt(b []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(b, off)
 	f.noteWritten(off, n)
-	return n, err
+	return n, f.s.noteResult(err)
 }
 
 func (f *pacedFile) noteWritten(off int64, bytes int) {
+	f.s.writtenBytes.Add(int64(bytes))
 	f.s.unflushed.noteWritten(f.name, f.kind, span{off, off + int64(bytes)})
 	if f.kind.followsPublishers() {
 		f.s.flushPace.allowExtra(float64(bytes) / float64(f.s.stepBytes))
@@ -142,7 +143,7 @@ func (f *pacedFile) SyncData() error { return f.syncWith(f.File.SyncData) }
 func (f *pacedFile) syncWith(sync func() error) error {
 	written := f.s.unflushed.spanOf(f.name)
 	if err := errors.Join(sync(), f.s.unflushed.flushErr(f.name)); err != nil {
-		return err
+		return f.s.noteResult(err)
 	}
 
 	f.s.unflushed.noteFlushed(f.name, written)

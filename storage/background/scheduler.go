@@ -41,8 +41,9 @@ type Scheduler struct {
 	unflushed           unflushedFiles
 	removed             removedFiles
 
-	relaxed, stopped atomic.Bool
-	waitedNanos      atomic.Int64
+	relaxed, stopped          atomic.Bool
+	waitedNanos, writtenBytes atomic.Int64
+	refusals                  atomic.Uint64
 }
 
 // New returns a Scheduler for the disk of a file system.
@@ -90,6 +91,22 @@ func (s *Scheduler) isPacing() bool { return s.relaxed.Load() && !s.stopped.Load
 
 // NoteLogWrite records the duration of a write to the log, including its sync. It does not block.
 func (s *Scheduler) NoteLogWrite(took time.Duration) { s.logLatency.record(took) }
+
+// NoteRefusal records that a full disk has refused a write. It does not block.
+func (s *Scheduler) NoteRefusal() { s.refusals.Add(1) }
+
+// noteResult returns the result of a write.
+func (s *Scheduler) noteResult(err error) error {
+	if err != nil && vfs.IsFull(err) {
+		s.NoteRefusal()
+	}
+	return err
+}
+
+// Writes returns the bytes written to the files of Files, and how many writes a full disk has refused.
+func (s *Scheduler) Writes() (bytes int64, refusals uint64) {
+	return s.writtenBytes.Load(), s.refusals.Load()
+}
 
 // awaitStep sleeps until a step, or a part of one, may begin. rateMin is in steps per second.
 func (s *Scheduler) awaitStep(p *pace, steps, rateMin float64) {

@@ -56,6 +56,8 @@ type Options struct {
 	Stalls *Stalls
 	// OnWrite, if set, is called with the duration of each write of entries, including its sync. It must not block.
 	OnWrite func(took time.Duration)
+	// OnFull, if set, is called when a full disk refuses entries of a WAL. It must not block.
+	OnFull func()
 }
 
 func (o *Options) reportWrite(took time.Duration) {

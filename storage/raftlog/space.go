@@ -132,6 +132,9 @@ func (w *WAL) enterLowSpaceMode(cause error) error {
 func (w *WAL) reportDiskFull(err error) error {
 	w.opts.Log.Error("disk is full", "operation", "write the log", "dir", w.dir, "err", err)
 	w.recycler.notifyDiskFull()
+	if w.opts.OnFull != nil {
+		w.opts.OnFull()
+	}
 	return err
 }
 

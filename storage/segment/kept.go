@@ -66,6 +66,19 @@ func (s *Store) Erase(q, first, last uint64) {
 // KeptTotal returns the size of all kept bodies. It is 0 only if no message is kept.
 func (s *Store) KeptTotal() int64 { return max(s.kept.bytes, s.kept.count) }
 
+// BytesFrom estimates the size of the bodies of queue q from seq on, including the kept ones.
+func (s *Store) BytesFrom(q, seq uint64) (bytes int64) {
+	qu := s.queue(q)
+	if qu == nil {
+		return 0
+	}
+
+	for _, c := range qu.chunks[qu.search(seq):] {
+		bytes += c.usage.bytes
+	}
+	return bytes
+}
+
 // KeptSize estimates the size and the weight of the kept messages among first..last of queue q.
 func (s *Store) KeptSize(q, first, last uint64) (bytes, weight int64) {
 	qu := s.queue(q)

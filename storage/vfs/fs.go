@@ -84,3 +84,9 @@ type Unlinked interface {
 	// Close frees the remaining space, unless the file is open elsewhere.
 	Close()
 }
+
+// Traits are the ways in which the free space of a file system can mislead.
+type Traits struct {
+	IsInMemory      bool // its files take memory
+	ShowsWritesLate bool // only after its next commit
+}

@@ -65,3 +65,6 @@ func Inodes(dir string) (free, total uint64, err error) {
 	}
 	return s.Ffree, s.Files, nil
 }
+
+// TraitsOf knows no misleading file system on this platform.
+func TraitsOf(string) Traits { return Traits{} }

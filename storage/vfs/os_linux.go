@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,6 +55,24 @@ func Space(dir string) (free, size uint64, err error) {
 	}
 	block := blockBytes(&s)
 	return s.Bavail * block, s.Blocks * block, nil
+}
+
+// TraitsOf returns the traits of dir's file system. If dir does not exist yet, it is that of its parent.
+func TraitsOf(dir string) Traits {
+	const zfsMagic = 0x2fc12fc1
+
+	var s unix.Statfs_t
+	for unix.Statfs(dir, &s) != nil && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+
+	switch uint32(s.Type) {
+	case unix.TMPFS_MAGIC, unix.RAMFS_MAGIC:
+		return Traits{IsInMemory: true}
+	case unix.BTRFS_SUPER_MAGIC, zfsMagic:
+		return Traits{ShowsWritesLate: true}
+	}
+	return Traits{}
 }
 
 // blockBytes returns the unit of the block counts. Bsize is the preferred write size, which may be much

@@ -155,3 +155,6 @@ func (*osFile) Data(off int64) (int64, error) { return off, nil }
 
 // Inodes returns zeros, because Windows has no separate limit for the number of files.
 func Inodes(dir string) (free, total uint64, err error) { return 0, 0, nil }
+
+// TraitsOf knows no misleading file system on this platform.
+func TraitsOf(string) Traits { return Traits{} }

@@ -96,6 +96,11 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 		if len(messages) == 0 {
 			return bytes, nil
 		}
+		if throttle {
+			if err := t.awaitRoom(); err != nil {
+				return bytes, err
+			}
+		}
 		if err := t.commitStep(queue.StepCopy, messages); err != nil {
 			return bytes, err
 		}
@@ -105,6 +110,16 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 			t.sleep(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(start))
 		}
 	}
+}
+
+// awaitRoom renews the reservation before a step, and fails if publishers or other programs have taken the space. It
+// waits while a disk frees the log of the earlier steps.
+func (t *relocationAttempt) awaitRoom() error {
+	r := t.relocator
+	for end := time.Now().Add(stepTimeout); r.disks.IsFreeing(t.to) && time.Now().Before(end) && r.ctx.Err() == nil; {
+		t.sleep(freeingPoll)
+	}
+	return r.reserve(t.queue, t.to, t.shard.CopyBytes(t.queue, t.nextSeq))
 }
 
 func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {

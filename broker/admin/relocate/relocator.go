@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -26,6 +27,8 @@ const (
 	// the rounds of copying before the pause, in case a queue grows as fast as it is copied.
 	maxFinalCopyBytes = 1 << 20
 	maxCopyRounds     = 20
+	// freeingPoll is how often a copy looks whether the disks have freed space.
+	freeingPoll = 20 * time.Millisecond
 	// finishRetryDelay is the delay before the outcome is proposed again.
 	finishRetryDelay = 200 * time.Millisecond
 )
@@ -35,6 +38,8 @@ type Shard interface {
 	// Copy returns encoded messages from seq on, and the position to continue from. An empty result marks the
 	// end.
 	Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error)
+	// CopyBytes returns the size of all that Copy returns from seq on.
+	CopyBytes(id mq.QueueID, seq mq.Seq) int64
 	// Pause stops a queue's deliveries, and Unpause resumes them.
 	Pause(id mq.QueueID) error
 	Unpause(id mq.QueueID)
@@ -58,6 +63,7 @@ type Host interface {
 type Relocator struct {
 	host  Host
 	peers *peer.Peers
+	disks *blocking.Table
 	slog  *slog.Logger
 	ctx   context.Context // ends with the node
 	stop  context.CancelFunc
@@ -74,9 +80,9 @@ type relocation struct {
 }
 
 // New returns an idle Relocator.
-func New(host Host, peers *peer.Peers, log *slog.Logger) *Relocator {
+func New(host Host, peers *peer.Peers, disks *blocking.Table, log *slog.Logger) *Relocator {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Relocator{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
+	return &Relocator{host: host, peers: peers, disks: disks, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
 }
 
 // Close aborts the relocations in progress and waits for them. Their queues stay in the source group.
@@ -142,10 +148,12 @@ var (
 
 // run relocates a queue and responds to the waiting requests.
 func (r *Relocator) run(id mq.QueueID, from mq.GroupID, move *relocation, s Shard) {
-	q, err := r.beginAttempt(id, from, move.to)
+	q, err := r.beginAttempt(id, from, move.to, s)
 	if q != nil {
 		err = r.relocate(q, s)
 	}
+	r.disks.Release(id)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.active, id)
@@ -166,13 +174,16 @@ func (r *Relocator) run(id mq.QueueID, from mq.GroupID, move *relocation, s Shar
 
 // beginAttempt opens an attempt to move a queue between two groups, and returns the queue's record with that
 // attempt. It returns nil and no error if the queue is already in the target group.
-func (r *Relocator) beginAttempt(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+func (r *Relocator) beginAttempt(id mq.QueueID, from, to mq.GroupID, s Shard) (*meta.Queue, error) {
 	current, err := r.host.Current(r.ctx)
 	if err != nil {
 		return nil, err
 	}
 	q, err := queueToMove(current.View(), id, from, to)
 	if q == nil {
+		return nil, err
+	}
+	if err := r.reserve(id, to, s.CopyBytes(id, 0)); err != nil {
 		return nil, err
 	}
 	result, err := r.host.Propose(r.ctx, current.LeaveOp(q, to))
@@ -192,6 +203,14 @@ func (r *Relocator) beginAttempt(id mq.QueueID, from, to mq.GroupID) (*meta.Queu
 		return nil, errCancelled
 	}
 	return q, nil
+}
+
+// reserve sets the disk space that a move still needs.
+func (r *Relocator) reserve(id mq.QueueID, to mq.GroupID, bytes int64) error {
+	if err := r.disks.Reserve(id, to, bytes); err != nil {
+		return mq.Errorf(mq.PreconditionFailed, "the queue stays where it is, because %v. Shorten the queue, or enlarge the disk", err)
+	}
+	return nil
 }
 
 // queueToMove returns the queue if it is in the source group, and nil without an error if it is in the

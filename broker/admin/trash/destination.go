@@ -2,10 +2,12 @@ package trash
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -102,4 +104,16 @@ func (s *Service) findQuotaProblem(vhost string, arriving Size) string {
 		return ""
 	}
 	return fmt.Sprintf("the messages have %d bytes, and the limit max-bytes of vhost '%s' leaves room for %d", arriving.StoredBytes, vhost, max(0, quota.MaxBytes-quota.UsedBytes))
+}
+
+// findRoomProblem says which disk of a group has no room for a copy of kept messages, or returns "".
+func (s *Service) findRoomProblem(group mq.GroupID, kept Size) string {
+	// A disk's room includes the kept messages, but the originals cannot give way to their own copy.
+	lack, isLacking := errors.AsType[*blocking.NoRoomError](s.o.CheckRoom(0, group, 2*kept.StoredBytes))
+	if !isLacking {
+		return ""
+	}
+
+	lack.NeededBytes, lack.RoomBytes = kept.StoredBytes, max(0, lack.RoomBytes-kept.StoredBytes)
+	return lack.Error()
 }

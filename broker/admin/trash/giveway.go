@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,17 @@ const (
 	// followerPercent is the part of a full follower's space that messages may take. The rest is for unused parts of
 	// their files, and for the log.
 	followerPercent = 80
+	// LargeBytes is the size from which an entry is large. The newest such entry goes last, because it is the likeliest
+	// mistake, and steady traffic would otherwise push it out before anyone has noticed.
+	LargeBytes = 16 << 20
+)
+
+// Messages that are being erased anyway count before all others. The newest large entry follows the others, and then
+// those that a replay has yet to send.
+const (
+	AgeOfErased      = 0
+	AgeOfNewestLarge = math.MaxInt64 - 1
+	AgeOfReplayed    = math.MaxInt64
 )
 
 // Portion is kept messages of one queue that can be erased on their own, as a replica has them.
@@ -45,6 +57,12 @@ type Goal struct {
 	Node string
 
 	only Group // if set, the other groups do not count
+}
+
+// Order changes which kept messages give way first.
+type Order struct {
+	SinceMs int64 // see Goal
+	LastMs  int64 // the entries of the trash with this time go last
 }
 
 // KeptBytes returns the size of the kept messages in this node's replicas.
@@ -94,17 +112,25 @@ func (s *Service) groupsFor(goal Goal) []Group {
 
 // hasPortions saves the metadata leader a request while nothing can be erased.
 func (s *Service) hasPortions(goal Goal) bool {
-	v := s.o.Meta.View()
-	return slices.ContainsFunc(s.groupsFor(goal), func(g Group) bool { return len(g.OldestKept(v, goal.SinceMs, 1)) > 0 })
+	v, groups := s.o.Meta.View(), s.groupsFor(goal)
+	if keptBytesOf(groups) <= goal.BytesMax {
+		return false
+	}
+	return slices.ContainsFunc(groups, func(g Group) bool { return len(g.OldestKept(v, Order{SinceMs: goal.SinceMs}, 1)) > 0 })
 }
 
 func (s *Service) selectOldest(v *meta.View, goal Goal) []Portion {
 	groups := s.groupsFor(goal)
 	excess := keptBytesOf(groups) - goal.BytesMax
 
+	order := Order{SinceMs: goal.SinceMs}
+	for _, g := range groups {
+		order.LastMs = max(order.LastMs, g.NewestLargeMs(v))
+	}
+
 	var portions []Portion
 	for _, g := range groups {
-		portions = append(portions, g.OldestKept(v, goal.SinceMs, excess)...)
+		portions = append(portions, g.OldestKept(v, order, excess)...)
 	}
 	sortby.StableFunc(portions, func(a, b Portion) int { return cmp.Compare(a.Age, b.Age) })
 
@@ -115,7 +141,21 @@ func (s *Service) selectOldest(v *meta.View, goal Goal) []Portion {
 	for ; n < len(portions) && excess > 0; n++ {
 		excess -= portions[n].StoredBytes
 	}
-	return portions[:n]
+	return spareUnneeded(portions[:n], -excess)
+}
+
+// spareUnneeded leaves out the newest portions that fit into the surplus which a large last one frees. It would otherwise
+// take the whole trash along.
+func spareUnneeded(portions []Portion, surplus int64) (needed []Portion) {
+	for _, p := range slices.Backward(portions) {
+		if p.StoredBytes <= surplus && p.Age != AgeOfErased {
+			surplus -= p.StoredBytes
+		} else {
+			needed = append(needed, p)
+		}
+	}
+	slices.Reverse(needed)
+	return needed
 }
 
 // splitDeletions separates the portions that leaders erase from the deletions, which the metadata erase as a whole. The

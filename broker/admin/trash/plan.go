@@ -87,6 +87,7 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 	if err := s.planStreams(ctx, plan); err != nil {
 		return nil, err
 	}
+	s.noteLackOfRoom(plan)
 	if options.Force {
 		return plan, s.noteExceededLimits(ctx, plan)
 	}
@@ -166,6 +167,16 @@ func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
 		}
 		return mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Change that first, or undo with --to QUEUE or --force", problem)
 	})
+}
+
+// noteLackOfRoom says why an undo may be slow. It needs no room for all its messages, because it erases each that has arrived.
+func (s *Service) noteLackOfRoom(plan *Plan) {
+	for _, t := range plan.Transfers {
+		if problem := s.findRoomProblem(cmp.Or(t.into.Group, t.Group), plan.size()); problem != "" && !t.IsStream() {
+			plan.Notes = append(plan.Notes, problem+", so the undo waits whenever the space of the returned messages has yet to be freed")
+			return
+		}
+	}
 }
 
 // noteExceededLimits says what a forced undo costs.

@@ -33,9 +33,11 @@ type Group interface {
 	// BodyBytes returns the size of all messages, and KeptBytes that of the kept ones.
 	BodyBytes() int64
 	KeptBytes() int64
-	// OldestKept returns the kept messages that give way first, in that order, until they have the given size. It
-	// leaves out those that were removed before sinceMs, and needs no leader.
-	OldestKept(v *meta.View, sinceMs, bytes int64) []Portion
+	// OldestKept returns the kept messages that give way first, in that order, until they have the given size. It needs
+	// no leader.
+	OldestKept(v *meta.View, order Order, bytes int64) []Portion
+	// NewestLargeMs returns the time of the newest entry that has LargeBytes in this group, and can give way, or 0.
+	NewestLargeMs(v *meta.View) int64
 }
 
 // Options are the dependencies of a Service.
@@ -47,6 +49,8 @@ type Options struct {
 	Log      *slog.Logger
 	Groups   func() []Group // this node's replicas
 	Quotas   func() map[string]blocking.Quota
+	// CheckRoom is blocking.Table.CheckRoom.
+	CheckRoom func(mq.QueueID, mq.GroupID, int64) error
 	// LowOnMemory reports whether any node has a memory alarm.
 	LowOnMemory func() bool
 	// Erased, if set, is told what this node has had erased before its time. It must not block.

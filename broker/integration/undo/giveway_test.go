@@ -2,12 +2,14 @@ package undo
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"warren/broker/admin/trash"
 	"warren/broker/brokertest"
+	"warren/broker/outbox/blocking"
 	"warren/mq"
 )
 
@@ -63,6 +65,48 @@ func TestEarlierEntriesCanBeSpared(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantTrashOf(t, h, "a", "b")
+	})
+}
+
+// purgeLarge puts a large entry into the trash.
+func purgeLarge(t *testing.T, h *brokertest.Cluster, name string) {
+	s := h.Nodes[0].Connect(t)
+	s.MustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
+	s.PublishAll(t, "", name, slices.Repeat([]string{strings.Repeat("x", 1<<20)}, trash.LargeBytes>>20)...)
+	s.MustChange(t, mq.QueuePurge{Name: name})
+	brokertest.AdvanceTime(time.Second)
+}
+
+func TestTheNewestLargeEntryGoesLast(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		purgeLarge(t, h, "large")
+		largeBytes := h.Nodes[1].Trash().KeptBytes()
+		removeInTurn(t, h, "a", "b")
+
+		giveWay(t, h.Nodes[1], largeBytes)
+		wantTrashOf(t, h, "large")
+	})
+}
+
+func TestAnEntryThatCannotStayTakesNoOtherAlong(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		removeInTurn(t, h, "a", "b")
+		purgeLarge(t, h, "large")
+
+		giveWay(t, h.Nodes[1], trash.LargeBytes/2)
+		wantTrashOf(t, h, "a", "b")
+	})
+}
+
+func TestAnUndoSaysThatItLacksRoomBesideItsOriginals(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		bytes, n := removeInTurn(t, h, "a"), h.Nodes[0]
+		n.Blocked.SetRoom(blocking.Room{CopyBytes: bytes * 3 / 2})
+
+		plan, err := n.Trash().PlanUndo(t.Context(), n.ListTrash(t)[0], trash.UndoOptions{})
+		if err != nil || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "the copy needs") {
+			t.Errorf("plan = %+v, %v", plan, err)
+		}
 	})
 }
 

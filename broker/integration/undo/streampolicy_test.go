@@ -153,7 +153,7 @@ func TestKeptSegmentsGiveWayOldestFirst(t *testing.T) {
 			}
 		}
 
-		if bytes := h.Nodes[1].ErasableBytes(); bytes < 100_000 {
+		if bytes := h.Nodes[1].Trash().KeptBytes(); bytes < 100_000 {
 			t.Fatalf("only %d bytes are erasable", bytes)
 		}
 		giveWay(50_000, 70)

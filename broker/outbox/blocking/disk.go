@@ -36,15 +36,17 @@ type LargeQueue struct {
 	OnlyHandovers bool
 }
 
-// SetDiskReport replaces this node's report. While that is not empty, the caller repeats it about once a second, so
+// SetDiskReport replaces this node's report. The caller repeats it at least once a second, so
 // that the Table follows the replicas of the groups.
 func (t *Table) SetDiskReport(r DiskReport) {
-	var earlier DiskReport
-	t.update(func() {
-		earlier = t.diskReports[t.lane.Self()]
-		t.diskReports[t.lane.Self()] = r
-	})
+	t.mu.Lock()
+	earlier := t.diskReports[t.lane.Self()]
+	t.mu.Unlock()
+	if !r.NearlyShort && !earlier.NearlyShort {
+		return
+	}
 
+	t.update(func() { t.diskReports[t.lane.Self()] = r })
 	if !r.equal(earlier) {
 		t.send(t.diskFrameLocked, t.lane.Peers()...)
 	}

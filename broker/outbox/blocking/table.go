@@ -5,6 +5,8 @@
 // blocked queues from those reports. A message then waits where it is: with its publisher, or in the queue that
 // dead-letters or delays it.
 //
+// The nodes likewise report the room on their disks, from which a copy of a queue reserves its space (room.go).
+//
 // Nothing here is replicated, and no message depends on it. A late or lost report only lets a queue grow further, until
 // the disk alarm stops it. See ADR 102.
 package blocking
@@ -39,6 +41,8 @@ type Table struct {
 	mu            sync.Mutex
 	diskReports   map[mq.NodeID]DiskReport
 	blockingSince map[mq.NodeID]time.Time // of the nodes whose disks block queues
+	rooms         map[mq.NodeID]roomReport
+	sentRoom      *roomReport // this node's last one
 	quotaReports  map[mq.NodeID]QuotaReport
 	groupUsage    map[mq.GroupID]GroupUsage // the newest of each group
 	quotas        map[string]Quota          // by vhost
@@ -75,6 +79,7 @@ func New(lane peer.Lane, view func() *meta.View, onChange func()) *Table {
 		onChange:     onChange,
 		growth:       growthSignal{due: make(chan struct{}, 1)},
 		diskReports:  map[mq.NodeID]DiskReport{},
+		rooms:        map[mq.NodeID]roomReport{},
 		quotaReports: map[mq.NodeID]QuotaReport{},
 	}
 }
@@ -107,6 +112,7 @@ func (t *Table) PeerUp(to mq.NodeID) {
 	t.update(func() {})
 	t.send(t.diskFrameLocked, to)
 	t.send(t.quotaFrameLocked, to)
+	t.sendRoom(to)
 }
 
 // PeerDown forgets the reports of a disconnected peer.
@@ -117,6 +123,7 @@ func (t *Table) PeerDown(node mq.NodeID) {
 	t.update(func() {
 		delete(t.diskReports, node)
 		delete(t.quotaReports, node)
+		delete(t.rooms, node)
 	})
 }
 

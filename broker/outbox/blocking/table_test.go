@@ -38,9 +38,12 @@ func (l lane) Peers() (peers []mq.NodeID) {
 
 func (l lane) Send(to mq.NodeID, frame []byte) bool {
 	p := new(fields.Read(frame))
-	if p.Byte() == peer.FrameDiskReport {
+	switch p.Byte() {
+	case peer.FrameDiskReport:
 		l.tables[to].ReceiveDiskReport(l.self, p)
-	} else {
+	case peer.FrameRoom:
+		l.tables[to].ReceiveRoom(l.self, p)
+	default:
 		l.tables[to].ReceiveQuotaReport(l.self, p)
 	}
 	return true

@@ -110,7 +110,7 @@ func startWithHeadroom(t *testing.T) (*nodetest.Node, *atomic.Int64) {
 	cfg := nodetest.SingleNodeConfig(t, "one")
 	cfg.DiskFreeLimitBytes = limit
 	cfg.Tuning.DiskSpace = func() (free, size uint64) { return uint64(limit + headroom.Load()), 2 << 30 }
-	return nodetest.StartWith(t, cfg, func(p *node.Parts) { p.Alarm.Unwritten = nil }).AwaitReady(), headroom
+	return nodetest.StartWith(t, cfg, func(p *node.Parts) { p.Disk.Unwritten = nil }).AwaitReady(), headroom
 }
 
 func TestFillingDiskNamesItsCause(t *testing.T) {
@@ -128,7 +128,7 @@ func TestFillingDiskNamesItsCause(t *testing.T) {
 		}
 		wantTexts(n, "guest", "/api/warren/findings", "!disk_filling")
 
-		headroom.Store(2 << 20)
+		headroom.Store(3 << 20)
 		nodetest.PassTime(t, 3*time.Second)
 		wantTexts(n, "guest", "/api/warren/findings", "disk_filling", "Largest queues: forgotten (vhost /, 9.8 MiB)", "that lasts", "!queue_blocked")
 

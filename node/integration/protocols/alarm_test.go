@@ -22,7 +22,7 @@ func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.Alarm.MemoryUsed = func() (uint64, bool) { return used.Load(), true }
-			n.Alarm.DiskSpace = func(string) (uint64, uint64, bool) { return free.Load(), 1 << 40, true }
+			n.Disk.Stat = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
 		}).AwaitReady()
 		// awaitBlocked publishes on new connections until one is blocked with the given reason.
 		awaitBlocked := func(want string) (blocked chan amqp091.Blocking) {

@@ -46,8 +46,8 @@ func withLargeQueue(t *testing.T, test func(t *testing.T, n shortNode, ch *amqp0
 func (n shortNode) measureDisk(p *node.Parts) {
 	const limit = 2 << 30
 	p.Alarm.SetDiskFreeLimit(limit)
-	p.Alarm.Unwritten = nil
-	p.Alarm.DiskSpace = func(string) (uint64, uint64, bool) { return limit + n.headroom.Load(), 1 << 40, true }
+	p.Disk.Unwritten = nil
+	p.Disk.Stat = func() (uint64, uint64, error) { return limit + n.headroom.Load(), 1 << 40, nil }
 }
 
 // openPublisher returns a channel without confirms on a new connection.

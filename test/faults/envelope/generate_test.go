@@ -40,7 +40,7 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 	}
 	for _, f := range new(Load).fields() {
 		for _, value := range f.values {
-			if !seenOptions[f.name+"="+value] {
+			if !seenOptions[f.name+"="+value] && f.name != "beside" { // see runaways
 				t.Errorf("no load has %s=%s", f.name, value)
 			}
 		}

@@ -24,6 +24,8 @@ var keepingLoads = map[string]string{
 	"deletions-3":    "nodes=3 disk=512 messages=30000 size=50000 start=late prefetch=100 event=delete rounds=25",
 	"acknowledged-1": "disk=512 messages=30000 size=50000 prefetch=100 keep=3600",
 	"acknowledged-3": "nodes=3 disk=512 messages=30000 size=50000 prefetch=100 keep=3600",
+	"absence-3":      "nodes=3 disk=512 messages=30000 size=50000 prefetch=100 keep=3600 beside=absence",
+	"moves-3":        "nodes=3 disk=512 messages=30000 size=50000 start=late prefetch=100 event=purge rounds=25 beside=moves",
 }
 
 // givesWay reports whether the load fills its disks with kept messages.

@@ -13,7 +13,7 @@ func (r *run) givingWayPhases() []phase {
 		{"starting", r.startBesideRunaway},
 		{"declaring", r.declareTopology},
 		{"connecting", r.connectClients},
-		{"publishing", r.publishInRounds},
+		{"publishing", r.beside(r.publishInRounds)},
 		{"draining", r.drain},
 		{"reading the timeline", r.awaitErasedEvent},
 	}
@@ -34,6 +34,7 @@ func (r *run) publishInRounds() {
 			r.call("/", append([]wire.Method{&wire.QueueDelete{Queue: queueName(0)}}, l.declarations(0)...)...)
 		}
 	}
+	r.await(func() bool { return r.publishersLeft.Load() == 0 })
 	r.consumeGate.open()
 }
 
@@ -56,7 +57,7 @@ func (r *run) awaitErasedEvent() {
 	r.mustRequest(http.MethodGet, "overview", nil, &overview)
 	for _, d := range overview.Space.Disks {
 		r.Logf("a node keeps %d MiB", d.KeptBytes>>20)
-		if d.KeptBytes>>20 < r.load.Disk/8 {
+		if d.KeptBytes>>20 < r.load.Disk/8 && r.load.Beside != besideMoves { // they also give way to the copies
 			r.fail("keeping", "a node keeps only %d MiB on a disk of %d MiB", d.KeptBytes>>20, r.load.Disk)
 		}
 	}

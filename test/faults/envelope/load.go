@@ -60,6 +60,7 @@ type Load struct {
 	Standby         string // when a warm standby copies the cluster
 	Change          string // how the queues change at the peak
 	Recall          string // how kept messages are brought back
+	Beside          string // what else happens while a small disk fills
 
 	// Only TestBackstop sets these, so they have no text form.
 	accountOff string // the memory account that the nodes switch off
@@ -83,6 +84,8 @@ const (
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
 
 	fetchConsume, fetchGet = "consume", "get"
+
+	besideAbsence, besideMoves = "absence", "moves" // the last node is down, or a queue moves between the groups
 
 	recallUndo, recallReplay = "undo", "replay" // after the event, or after the queues are drained
 
@@ -147,7 +150,7 @@ func (l *Load) fields() []field {
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
 		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen, standbyDown),
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
-		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0),
+		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0), option("beside", &l.Beside, none, besideAbsence, besideMoves),
 		number("keep", &l.Keep, 0), number("rounds", &l.Rounds, 0), option("recall", &l.Recall, none, recallUndo, recallReplay),
 		option("change", &l.Change, none, changeLimit, changePriority, changeSingle, changeDurable), number("redeclarers", &l.Redeclarers, 0),
 	}
@@ -265,7 +268,7 @@ func (l Load) expectsOrder() bool {
 	}
 	if l.Kind == stream {
 		// A message of a lost connection can be stored after those of the next.
-		return !l.failsNode() && len(l.restartedNodes()) == 0
+		return !l.failsNode() && len(l.restartedNodes()) == 0 && l.Beside != besideAbsence
 	}
 	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != eventDelete
 }

@@ -17,14 +17,14 @@ var runaways = map[string]string{
 	"amqp10":    "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
 	"stomp":     "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
 
-	// A crowd has 40 MB on its way when it is blocked, and the log doubles that. Both, and two files of the log, must
-	// fit into 7 % of the disk.
-	"publishers": "disk=2048 messages=170000 size=16000 reading=slow prefetch=100 publishers=1000",
-	// Each message is logged and stored twice, so those on their way take four times their size.
-	"dead-letters": "disk=1024 messages=28000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
-	// One message makes a snapshot rewrite the last chunk of each queue, which takes up to 16 MB beside a compaction's copies.
-	// The queues shrink together, so their files stay dense, and compaction frees less than a released publisher writes.
-	"queues": "disk=1024 messages=340 size=4000 reading=slow prefetch=1 queues=1000",
+	// A node that has missed a crowd's last messages needs a snapshot, which does not fit beside its files on 512 MiB.
+	"publishers": "disk=1024 messages=85000 size=16000 reading=slow prefetch=100 publishers=1000",
+
+	"dead-letters": "disk=512 messages=14000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
+	"queues":       "disk=512 messages=170 size=4000 reading=slow prefetch=1 queues=1000",
+
+	"absence": "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=absence",
+	"moves":   "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=moves",
 
 	"quota":           "quota=128 messages=5000 size=50000 start=late prefetch=100",
 	"quota-transient": "quota=128 messages=5000 size=50000 start=late prefetch=100 kind=transient event=purge",
@@ -69,16 +69,6 @@ func (l Load) restartedNodes() (indexes []int) {
 		indexes = []int{l.Nodes - 1}
 	}
 	return indexes
-}
-
-// fitDiskToRestarts enlarges a small disk, and the load with it, if nodes are killed. A node that returns allocates a file of
-// the log, and another for a burst of 8 MB that it has missed, which it then stores twice. On 512 MiB that is more than
-// the reserve of 7 %; see the cost in ADR 102.
-func (l *Load) fitDiskToRestarts() {
-	const diskMin = 1024
-	if l.Disk > 0 && l.Disk < diskMin && len(l.restartedNodes()) > 0 {
-		l.Disk, l.Messages = diskMin, l.Messages*diskMin/l.Disk
-	}
 }
 
 // bystanderVHost returns the vhost of the bystanders. At a quota, a queue of the same vhost goes on only while it has

@@ -1,13 +1,13 @@
 package envelope
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
-
-	"warren/management/api"
 )
 
 const (
@@ -26,7 +26,7 @@ func (r *run) runawayPhases() []phase {
 		{"starting", r.startBesideRunaway},
 		{"declaring", r.declareTopology},
 		{"connecting", r.connectClients},
-		{"filling the space", r.fillSpace},
+		{"filling the space", r.beside(r.fillSpace)},
 		{"killing the nodes in turn", r.restartInTurn},
 		{"holding the block", r.holdBlock},
 		{"applying the remedy", r.removeBacklog},
@@ -124,36 +124,43 @@ func (r *run) awaitBlocked() {
 // watchNeighbour sees an alarm.
 func (r *run) restartInTurn() {
 	for _, index := range r.load.restartedNodes() {
-		r.awaitReplicas()
-
-		n := r.nodes[index]
-		r.markDown([]*node{n})
-		n.pid.Store(0)
-		n.Kill()
-
+		r.killNode(r.nodes[index])
 		r.pause(outageTime)
-		r.startNodes(n)
+		r.startNodes(r.nodes[index])
 	}
 }
 
-// awaitReplicas waits until all nodes have applied what is committed now. A block cannot slow a replica that catches up,
-// and the log of an absent node then leaves a small disk too little room for it.
-func (r *run) awaitReplicas() {
-	committed := map[uint64]uint64{}
-	for _, n := range r.nodes {
-		status, _ := n.Site().Status()
-		for _, g := range status.Groups {
-			committed[g.ID] = max(committed[g.ID], g.CommitIndex)
+func (r *run) killNode(n *node) {
+	r.markDown([]*node{n})
+	n.pid.Store(0)
+	n.Kill()
+}
+
+// beside runs a phase while the last node is down, or while the first queue moves again and again, if the load says so.
+func (r *run) beside(phase func()) func() {
+	return func() {
+		switch last := r.nodes[len(r.nodes)-1]; r.load.Beside {
+		case besideAbsence:
+			r.killNode(last)
+			phase()
+			r.startNodes(last)
+		case besideMoves:
+			ctx, stop := context.WithCancel(r.ctx)
+			var mover sync.WaitGroup
+			mover.Go(func() { r.keepMoving(ctx) })
+			phase()
+			stop()
+			mover.Wait()
+		default:
+			phase()
 		}
 	}
+}
 
-	r.stallReason.Store(&Violation{Kind: "service", Detail: "a replica does not catch up"})
-	defer r.stallReason.Store(nil)
-	for _, n := range r.nodes {
-		r.await(func() bool {
-			status, err := n.Site().Status()
-			return err == nil && !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.AppliedIndex < committed[g.ID] })
-		})
+// keepMoving ignores why a move fails. The queue outgrows the room for its copy, and some loads delete it.
+func (r *run) keepMoving(ctx context.Context) {
+	for sleep(ctx, retryPeriod) {
+		_, _ = r.nodes[0].Ctl("move_queue", queueName(0))
 	}
 }
 

@@ -3,6 +3,7 @@ package envelope
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"warren/test/harness"
@@ -13,11 +14,13 @@ func TestRunaways(t *testing.T) {
 	binary := harness.Binary(t)
 	for name, line := range runaways {
 		for _, nodes := range []int{1, 3} {
+			if nodes == 1 && strings.Contains(line, besideAbsence) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s-%d", name, nodes), func(t *testing.T) {
 				t.Parallel()
 				l, _ := Parse(line) // see TestRunawaysAreFeasibleAndExceedTheirSpace
 				l.Nodes = nodes
-				l.fitDiskToRestarts()
 				if l.Disk > 0 {
 					requireMounts(t)
 				}

@@ -13,7 +13,7 @@ func useCtl(l *lab) {
 	l.section("operate/ctl.md#scripts-written-for-rabbitmq").run("node1").wantOutput("warren@node1")
 
 	l.wantError("a login as guest", l.login("node1", guestURL))
-	l.section("operate/troubleshooting.md#a-disk-is-full").run("node1").wantOutput(`^orders\s+\w+\s+20\s+[1-9]\d*\s+0\t$`)
+	l.section("operate/full-disk.md#what-to-do").run("node1").wantOutput(`^orders\s+\w+\s+20\s+[1-9]\d*\s+0\t$`)
 	l.sh("node1", "warren ctl purge_queue orders")
 	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("Searched from").run("node1").wantOutput("warren@node1")
 	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").wantOutput("guest")

@@ -113,7 +113,7 @@ func TestPowerLossAtEachStepOfFreeingSpace(t *testing.T) {
 		bodies := f.shareFilesUntilAlarm(nil)
 		f.setDiskFreeLimit(1, "1GB")
 		<-time.After(2 * time.Second)
-		f.Do("DELETE", "/api/queues/%2F/purged/contents", nil, nil)
+		f.Do("DELETE", "/api/queues/%2F/purged/contents?permanent=true", nil, nil)
 		purged := f.SnapshotDisk(1)
 		steps := int64(0)
 		for interrupted := true; interrupted; steps++ {

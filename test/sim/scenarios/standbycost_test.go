@@ -34,6 +34,7 @@ type meteredPair struct {
 	east, west          *fixture
 	sentBytes, linkRate atomic.Int64 // of the primary's management port; 0 bytes per second means no limit
 	standbyRoom         atomic.Int64 // for messages; 0 means no limit
+	standbyShowsRoom    bool         // its free space falls as the room fills, and not all at once
 	standbyWasFull      atomic.Bool
 	damagesLink         atomic.Bool // the link changes the word "intact" once
 	primaryBytes        func() int64
@@ -44,7 +45,10 @@ func simulateMeteredPair(t *testing.T, test func(*testing.T, *meteredPair)) {
 }
 
 func simulateMeteredClusters(t *testing.T, nodes int, test func(*testing.T, *meteredPair)) {
-	p := &meteredPair{}
+	new(meteredPair).simulate(t, nodes, test)
+}
+
+func (p *meteredPair) simulate(t *testing.T, nodes int, test func(*testing.T, *meteredPair)) {
 	linktest.RunWith(t, []int{nodes, nodes}, p.configure, func(t *testing.T, c []*linktest.Cluster) {
 		p.east, p.west = &fixture{c[0], t}, &fixture{c[1], t}
 		p.east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
@@ -65,10 +69,15 @@ func (p *meteredPair) configure(site int, cfg *settings.Config) {
 		cfg.Network, p.primaryBytes = meteredNetwork{cfg.Network, p}, stored
 		return
 	}
+	if p.standbyShowsRoom { // the disk is then small, and so are its files
+		freeMin, cfg.DiskFreeLimitBytes = 1<<20, 1<<20
+	}
 	cfg.Tuning.DiskSpace = func() (free, size uint64) {
 		if room := p.standbyRoom.Load(); room > 0 && stored() > room {
 			p.standbyWasFull.Store(true)
 			return freeMin - 1, 1 << 40
+		} else if p.standbyShowsRoom {
+			return freeMin + uint64(max(0, room-stored())), freeMin + uint64(room)
 		}
 		return 1 << 40, 1 << 40
 	}
@@ -270,6 +279,28 @@ func TestStandbyCatchesUpWithoutSpaceForTwoCopies(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheTrashGivesWayToAStandbyBeforeItsAlarm(t *testing.T) {
+	skipIfShort(t, "walks the standby's files for each measurement of its disk")
+	p := &meteredPair{standbyShowsRoom: true}
+	p.standbyRoom.Store(6 * costBacklog)
+	p.simulate(t, 1, func(t *testing.T, p *meteredPair) {
+		const purges = 8
+		p.east.DeclareQueue("q", nil)
+
+		for i := range purges {
+			p.fill("q", "o", costMessages)
+			p.west.awaitRound()
+			p.purge()
+			<-time.After(10 * time.Second)
+
+			if kept := len(p.east.trashIDs()); kept == 0 || kept == purges || i < 2 && kept != i+1 {
+				t.Fatalf("the primary keeps %d of %d purges", kept, i+1)
+			}
+		}
+		checkEqual(t, "the standby's alarm", p.standbyWasFull.Load(), false)
+	})
 }
 
 func TestPromotionOfAPrunedStandbyNamesTheLoss(t *testing.T) {

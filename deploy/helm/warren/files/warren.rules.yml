@@ -142,12 +142,12 @@ groups:
             consumers, or enlarge the disk.
 
       - alert: WarrenDiskNearlyFull
-        # Blocking begins below a tenth of the space for messages. There is no "for", because a runaway can be quick.
+        # Blocking begins below 15 % of the space for messages. There is no "for", because a runaway can be quick.
         expr: >-
           0 < warren_disk_headroom_bytes{job="warren"} < 20 * 1024 ^ 3
-          and 4 * warren_disk_headroom_bytes{job="warren"} < warren_stored_bytes{job="warren"}
+          and 3 * warren_disk_headroom_bytes{job="warren"} < warren_stored_bytes{job="warren"}
           unless warren_disk_headroom_bytes{job="warren"} + warren_kept_bytes{job="warren"}
-            >= clamp_max(warren_stored_bytes{job="warren"} / 4, 20 * 1024 ^ 3)
+            >= clamp_max(warren_stored_bytes{job="warren"} / 3, 20 * 1024 ^ 3)
         labels: {severity: warning}
         annotations:
           runbook_url: docs/operate/alerts.md#warrendisknearlyfull

@@ -1,9 +1,10 @@
-package shortage
+package disk
 
 import (
 	"slices"
 	"testing"
 
+	"warren/broker/shard"
 	"warren/mq"
 )
 
@@ -28,13 +29,32 @@ func TestJudgeSelectsQueues(t *testing.T) {
 		"no longer when it is empty":     {[]sizes{{1: 500, 2: 400}, {1: 500}}, []mq.QueueID{1}},
 		"not what a purge leaves":        {[]sizes{{1: 900, 2: 9, 3: 8}, {2: 9, 3: 8}}, nil},
 	} {
-		j := judge{hasLimit: func(id mq.QueueID) bool { return id == limited }}
-		var got []mq.QueueID
+		var j judge
+		a := &Account{HasLimit: func(id mq.QueueID) bool { return id == limited }}
 		for _, step := range c.steps {
-			got = j.selectQueues(step, gainMax)
+			a.Queues = nil
+			for id, bytes := range step {
+				a.Queues = append(a.Queues, shard.QueueSize{Queue: id, Group: 1, Bytes: bytes})
+			}
+			j = j.next(a, judgeRules{gainMax: gainMax, releases: true})
+		}
+
+		var got []mq.QueueID
+		for _, q := range j.blocked(a) {
+			got = append(got, q.ID)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: blocked %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestASmallDiskDoesNotLimitATransientQueue(t *testing.T) {
+	for watermark, want := range map[int64]int{8000: 0, 1000: 1} {
+		a := &Account{Watermark: watermark, HasLimit: func(mq.QueueID) bool { return false }}
+		a.Queues = []shard.QueueSize{{Queue: 1, Group: mq.LocalGroup(1), Bytes: 950}}
+		if got := judge(nil).next(a, judgeRules{gainMax: 50}).blocked(a); len(got) != want {
+			t.Errorf("with a watermark of %d: blocked %v", watermark, got)
 		}
 	}
 }
