@@ -167,6 +167,8 @@ func (r *run) runBystanderSession(ctx context.Context, index int, ready func()) 
 	for ; err == nil && ctx.Err() == nil; sleep(ctx, period) {
 		_, err = c.Write(publish)
 		for confirmed, delivered := false, false; err == nil && !(confirmed && delivered); {
+			n.lastError.Store(new(fmt.Sprintf("none; its message is confirmed: %t, delivered: %t", confirmed, delivered)))
+
 			var m wire.Method
 			switch m, err = c.nextMethod(); m := m.(type) {
 			case nil:
