@@ -31,11 +31,22 @@ func (r *run) publishInRounds() {
 		if l.Event == eventPurge {
 			r.runEvent()
 		} else {
-			r.call("/", append([]wire.Method{&wire.QueueDelete{Queue: queueName(0)}}, l.declarations(0)...)...)
+			r.recreateQueue()
 		}
 	}
 	r.await(func() bool { return r.publishersLeft.Load() == 0 })
 	r.consumeGate.open()
+}
+
+func (r *run) recreateQueue() {
+	r.recreating.Lock()
+	defer r.recreating.Unlock()
+	r.call("/", append([]wire.Method{&wire.QueueDelete{Queue: queueName(0)}}, r.load.declarations(0)...)...)
+}
+
+func (r *run) awaitRecreated() {
+	r.recreating.RLock()
+	defer r.recreating.RUnlock()
 }
 
 // awaitErasedEvent also checks that some messages are still kept, because only as many as needed may give way.

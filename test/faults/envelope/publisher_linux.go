@@ -118,6 +118,7 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 			out = s.appendCommit(out, sequence)
 		}
 		if mustWait || len(out) >= writeBytes {
+			p.run.awaitRecreated()
 			if _, err := socket.Write(out); err != nil {
 				return err
 			}

@@ -80,6 +80,9 @@ type run struct {
 	clients, watchers sync.WaitGroup
 
 	publishGate, consumeGate, deleteStarted, deleteDone, drainGate, releaseGate *gate
+	// recreating holds publishers back while their queue is missing. Unroutable messages are confirmed so quickly that
+	// they would use up the load.
+	recreating sync.RWMutex
 
 	sent, publishersLeft, redeliveries atomic.Int64
 	receipts, blockNotices             atomic.Int64 // of all publishers
