@@ -30,7 +30,7 @@ type Shortage struct {
 	GainMin int64
 	// FreeBytes measures the free space.
 	FreeBytes func() int64
-	// CopyBytesMax, if set, is a further limit for what a step compacts.
+	// CopyBytesMax, if set, is a further limit for what a step compacts. It keeps a step from raising the disk alarm.
 	CopyBytesMax func() int64
 }
 
@@ -185,7 +185,9 @@ func (g *Group) compactSegments(ctx context.Context, s Shortage, use diskUse) (s
 	limits := segment.Compaction{BelowPercent: shortagePercent, Bytes: s.FreeBytes()/4*3 - use.pinnedBytes}
 	if s.Alarm {
 		limits.BelowPercent = alarmPercent
-	} else if max(use.pinnedBytes, use.heldBytes) > max(s.GainMin, g.snapshots.lastBytes.Load()) {
+	}
+	isBeforeAlarm := !s.Alarm || s.CopyBytesMax != nil
+	if isBeforeAlarm && max(use.pinnedBytes, use.heldBytes) > max(s.GainMin, g.snapshots.lastBytes.Load()) {
 		limits.Bytes = 0 // a backup or a transfer keeps the originals, so further copies would only raise the alarm
 	}
 	limits.SavedBytes = limits.Bytes - use.heldBytes - use.writeBytes - snapshotSlackBytes

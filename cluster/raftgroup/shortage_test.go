@@ -258,20 +258,28 @@ func TestReclaimWithoutAlarmTakesNoSnapshotForASmallGain(t *testing.T) {
 }
 
 func TestReclaimWithoutAlarmStopsCopyingWhileABackupKeepsTheOriginals(t *testing.T) {
-	runWithSparseSegments(t, func(t *testing.T, g *Group, m *segmentMachine) {
-		backup, err := m.Snapshot()
-		clustertest.Must(t, err)
-		m.dropMore()
-		step := func(freeBytes int64) bool {
-			return g.Reclaim(t.Context(), Shortage{GainMin: 1, FreeBytes: alarmWith(freeBytes).FreeBytes}).Progressed
-		}
-		step(storedBytes / 10)
-		if step(storedBytes) {
-			t.Error("further files were copied")
-		}
-		backup.Release()
-		if !step(storedBytes) {
-			t.Error("no file was copied after the backup")
-		}
-	})
+	for name, s := range map[string]Shortage{
+		"within the margin": {GainMin: 1},
+		"on a short disk":   {Alarm: true, CopyBytesMax: func() int64 { return storedBytes }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithSparseSegments(t, func(t *testing.T, g *Group, m *segmentMachine) {
+				backup, err := m.Snapshot()
+				clustertest.Must(t, err)
+				m.dropMore()
+				step := func(freeBytes int64) bool {
+					s.FreeBytes = alarmWith(freeBytes).FreeBytes
+					return g.Reclaim(t.Context(), s).Progressed
+				}
+				step(storedBytes / 10)
+				if step(storedBytes) {
+					t.Error("further files were copied")
+				}
+				backup.Release()
+				if !step(storedBytes) {
+					t.Error("no file was copied after the backup")
+				}
+			})
+		})
+	}
 }
