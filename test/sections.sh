@@ -458,7 +458,7 @@ section_changes() {
 	return $failed
 }
 
-section_runaways() { process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
+section_runaways() { PATH=$PATH:/usr/sbin process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
 
 section_healthy() { process_test -timeout 0 -run TestHealthyServices ./test/ordinary; }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 
@@ -16,11 +17,30 @@ func mountTmpfs(dir string, mib int) error {
 	return syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,nr_inodes=%d,mode=700", mib, smallDiskInodes))
 }
 
+// mountImage mounts a new ext4 file system, which is kept in a file beside dir.
+func mountImage(dir string, mib int) error {
+	image := dir + ".img"
+	for _, args := range [][]string{
+		{"mkfs.ext4", "-q", "-m", "0", "-O", "^has_journal", image, fmt.Sprint(mib, "M")},
+		{"mount", "-o", "loop", image, dir},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", args[0], err, out)
+		}
+	}
+	return os.Chmod(dir, 0o700)
+}
+
 // mountSmallDisk gives a node a file system of its own. The log stays outside, and is linked before and after the mount.
 func (r *run) mountSmallDisk(n *node, mib int) {
 	linkLog := func() error { return os.Symlink(n.Dir()+".log", filepath.Join(n.Dir(), harness.LogFile)) }
 	r.Cleanup(func() { _ = syscall.Unmount(n.Dir(), syscall.MNT_DETACH) }) // the mount may have failed
-	err := errors.Join(os.Mkdir(n.Dir(), 0o700), linkLog(), mountTmpfs(n.Dir(), mib), linkLog())
+
+	mount := mountTmpfs
+	if r.load.hasInMemoryQueues() { // their files on a tmpfs would count as memory
+		mount = mountImage
+	}
+	err := errors.Join(os.Mkdir(n.Dir(), 0o700), linkLog(), mount(n.Dir(), mib), linkLog())
 	if err != nil {
 		r.Fatal(err)
 	}
