@@ -23,7 +23,8 @@ var runaways = map[string]string{
 	"dead-letters": "disk=512 messages=14000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	"queues":       "disk=512 messages=170 size=4000 reading=slow prefetch=1 queues=1000",
 
-	"absence": "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=absence",
+	// On 512 MiB, a disk can reach its alarm while the absent node catches up and another is killed.
+	"absence": "disk=1024 messages=28000 size=50000 start=late prefetch=100 beside=absence",
 	"moves":   "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=moves",
 
 	"quota":           "quota=128 messages=5000 size=50000 start=late prefetch=100",
