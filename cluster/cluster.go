@@ -66,6 +66,7 @@ type Cluster struct {
 	advertisedAddr    atomic.Pointer[string] // set by Start; status queries may come earlier
 	bulkRate          *transport.Limiter
 	fetches           transport.FetchCounters
+	incoming          transport.Reservations
 
 	// Set by Start.
 	port      *port.Port
@@ -95,6 +96,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 		}
 	}
 	c := &Cluster{cfg: cfg, id: id.Get().ID, identity: id, handlers: rpc.NewHandlers(), bulkRate: &transport.Limiter{BytesPerSecond: cfg.FetchBytesPerSecond}}
+	c.incoming.Usable = c.usableBytes
 	c.probeIdentity = identity.Unsaved()
 	if c.cfg.Name == "" {
 		c.cfg.Name = c.id

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 
@@ -75,7 +76,7 @@ type Config struct {
 	Files vfs.FS
 	// Background paces the I/O on Files that no client waits for. Default: one that paces nothing.
 	Background *background.Scheduler
-	// DiskSpace returns the free bytes and the size of the disk of DataDir. Default: what its file system says.
+	// DiskSpace returns the free bytes and the size of the disk of DataDir. By default, it has room.
 	DiskSpace func() (free, size int64)
 	// LogThread makes a dedicated thread write the WAL; see vfs.Syncer.
 	LogThread bool
@@ -125,7 +126,7 @@ func (c *Config) Validate() error {
 		c.Files = vfs.OS{}
 	}
 	if c.DiskSpace == nil {
-		c.DiskSpace = func() (free, size int64) { return measureDisk(c.DataDir) }
+		c.DiskSpace = func() (free, size int64) { return math.MaxInt64 / 2, math.MaxInt64 / 2 }
 	}
 	if c.Background == nil {
 		c.Background = background.New(c.Files)

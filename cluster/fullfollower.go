@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -15,30 +16,32 @@ import (
 // raftgroup.FullFollower.
 const replacementRequest = positionRequest + 1
 
-// ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if that frees space. It does
-// not depend on the disk alarm, which the rebuild of one group can end while the snapshot of another does not fit.
+// ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if their leader's copy fits in
+// their place. It does not depend on the disk alarm, because a snapshot can lack space on a disk that is half empty.
 func (c *Cluster) ReplaceFullFollowers(ctx context.Context) {
-	gainMin := c.freeBytesMin()
 	for _, g := range c.groups.all() {
-		asked, isFull := g.FullFollower(gainMin)
-		if !isFull || !c.requestReplacement(ctx, g, asked) {
+		asked, isFull := g.FullFollower(c.usableBytes())
+		if !isFull {
 			continue
 		}
-		fitsBeside := c.freeBytes() >= asked.Bytes+gainMin
-		if fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
+
+		bytes, isReady := c.requestReplacement(ctx, g, asked)
+		fitsBeside := bytes <= c.usableBytes()
+		if !isReady || fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
 			continue
 		}
-		current, isFull := g.FullFollower(gainMin)
+
+		current, isFull := g.FullFollower(c.usableBytes())
 		if isFull && current.LastIndex == asked.LastIndex {
 			g.MarkOutOfSpace()
 		}
 	}
 }
 
-func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f raftgroup.FullFollower) (ready bool) {
+func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f raftgroup.FullFollower) (bytes int64, ready bool) {
 	leader, _, known := g.Leader()
 	if !known || leader == c.id {
-		return false
+		return 0, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
@@ -46,7 +49,8 @@ func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f 
 	req = binary.AppendUvarint(binary.AppendUvarint(req, f.LastIndex), uint64(f.Bytes))
 	response, err := c.Call(ctx, leader, rpc.KindReplica, req)
 	d := wire.Decode(response)
-	return err == nil && d.Bool()
+	ready = err == nil && d.Bool()
+	return cmp.Or(d.Int(), f.Bytes), ready // the last release sends no size
 }
 
 // onReplicaCall serves rpc.KindReplica.
@@ -60,10 +64,15 @@ func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([
 		return nil, err
 	}
 	g := c.groups.get(binary.BigEndian.Uint64(req))
-	if g != nil && c.onFullFollower != nil && g.IsTooLargeFor(f) {
+	if g == nil {
+		return fields.AppendBool(nil, false), nil
+	}
+
+	if c.onFullFollower != nil && g.IsTooLargeFor(f) {
 		c.onFullFollower(ctx, g.ID(), from, f.Bytes)
 	}
-	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytes)), nil
+	bytes, ready := g.PrepareReplacement(ctx, f, c.freeBytes)
+	return binary.AppendVarint(fields.AppendBool(nil, ready), bytes), nil
 }
 
 // OnFullFollower sets what a leader calls if its messages exceed bytesMax, and so cannot replace those of a full

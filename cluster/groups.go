@@ -145,8 +145,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers, Limits: c.cfg.Tuning.Limits,
 		FollowerReads:     o.FollowerReads,
 		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
-		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
-		FreeBytes: c.freeBytes, FreeBytesMin: c.freeBytesMin(),
+		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Reservations: &c.incoming,
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
 	c.groups.register(t)
@@ -167,7 +166,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	}
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.requestReport, c.newestTerm
-	env.SaveCopy, env.Survey = c.saveOverwritten, c.survey
+	env.SaveCopy, env.Survey, env.DiskBytes = c.saveOverwritten, c.survey, c.DiskBytes()
 	if deadline := c.awaitNodesUntil(); !lockedAt.IsZero() {
 		env.AwaitNodesUntil = deadline
 	}

@@ -5,7 +5,6 @@ import (
 
 	"warren/cluster/raftgroup"
 	"warren/storage/raftlog"
-	"warren/storage/vfs"
 )
 
 // Reclaiming says how Reclaim may work.
@@ -90,21 +89,17 @@ func (c *Cluster) DiskBytes() int64 {
 	return size
 }
 
-// freeBytesMin returns the space that an incoming snapshot must leave free.
-func (c *Cluster) freeBytesMin() int64 { return min(raftlog.WALFileBytes, c.DiskBytes()/64) }
+// IncomingBytes returns what the snapshots that this node is receiving have yet to write.
+func (c *Cluster) IncomingBytes() int64 { return c.incoming.Bytes() }
+
+// usableBytes returns what incoming snapshots may take. They leave some space, because the process exits if its log cannot grow.
+func (c *Cluster) usableBytes() int64 {
+	free, size := c.cfg.DiskSpace()
+	return free - min(raftlog.WALFileBytes, size/64)
+}
 
 // freeBytes returns the free space on the data directory's disk.
 func (c *Cluster) freeBytes() int64 {
 	free, _ := c.cfg.DiskSpace()
 	return free
-}
-
-// measureDisk is the default of Config.DiskSpace. A disk that cannot be measured has room.
-func measureDisk(dir string) (free, size int64) {
-	const unlimited = 1 << 56
-	f, s, err := vfs.Space(dir)
-	if err != nil || s == 0 {
-		return unlimited, unlimited
-	}
-	return int64(min(f, unlimited)), int64(min(s, unlimited))
 }

@@ -51,7 +51,8 @@ type diskNode struct {
 func (n *diskNode) Count(a *disk.Account) {
 	a.Kept = n.broker.Trash().KeptBytes()
 	a.Live = max(0, n.broker.ReplicatedBytes()-a.Kept)
-	a.Paged, a.Log, a.Reserved = n.transientPager.ScratchBytes(), n.cluster.LogBytes(), n.broker.Blocked.ReservedBytes()
+	a.Paged, a.Log = n.transientPager.ScratchBytes(), n.cluster.LogBytes()
+	a.Reserved = n.broker.Blocked.ReservedBytes() + n.cluster.IncomingBytes()
 	a.HasLimit, a.Watermark = n.hasLengthLimit, n.alarm.Watermark()
 }
 
@@ -97,8 +98,10 @@ func (n *diskNode) Announce(a *disk.Account, p *disk.Plan) {
 
 	n.broker.Blocked.SetDiskReport(p.Block)
 
+	room := blocking.Room{CopyBytes: max(0, a.Room()-n.cluster.IncomingBytes())}
+
 	// A replica that has not opened yet looks like another program's files.
-	room, isTooFull := blocking.Room{CopyBytes: a.Room()}, p.GiveWay != nil || p.Block.NearlyShort
+	isTooFull := p.GiveWay != nil || p.Block.NearlyShort
 	if isTooFull && n.serving.Load() {
 		room.MessageBytes = max(1, a.Live+a.KeptMax())
 	}

@@ -7,20 +7,20 @@ import (
 	"warren/cluster/transport"
 )
 
-// A group continues without a follower whose disk is full. That follower never learns of a later purge: it has
-// no space for the entries before it, nor for a snapshot beside its own data. It is therefore rebuilt, once its
-// leader has a snapshot that fits in the place of that data.
+// A group continues without a follower that has no space for its entries, nor for a snapshot beside its own data. That
+// follower would never catch up, or learn of a purge. It is therefore rebuilt, once its leader has a snapshot that fits
+// in the place of that data.
 //
 // This loses no committed entry. The snapshot ends after the follower's log, so a majority without the follower
 // has stored everything up to there, unless that majority was restored from older disks; see IsAhead. The rebuild
 // has its usual safeguards; see Cluster.Rebuild.
 
-// replacementPercent limits a replacement's share of the follower's size. A queue that hovers around the size of the
-// disk would otherwise be copied again and again.
+// replacementPercent limits a replacement's share of the space that it could take. A queue that hovers around the size of
+// the disk would otherwise be copied again and again.
 const replacementPercent = 90
 
 // errOutOfSpace is the reason for such a rebuild.
-var errOutOfSpace = errors.New("it has no disk space to catch up, and will be replaced by its leader's smaller copy")
+var errOutOfSpace = errors.New("it has no disk space to catch up, and will be replaced by its leader's copy")
 
 // FullFollower describes a follower that cannot catch up for lack of disk space.
 type FullFollower struct {
@@ -28,15 +28,17 @@ type FullFollower struct {
 	Bytes     int64 // the most that a replacement may take
 }
 
-// FullFollower describes this replica, if it lacks space and a replacement could free gainMin bytes.
-func (g *Group) FullFollower(gainMin int64) (f FullFollower, ok bool) {
+// FullFollower describes this replica, if it lacks space. A replacement may also take usableBytes of the free space, which
+// is negative if it must free some.
+func (g *Group) FullFollower(usableBytes int64) (f FullFollower, ok bool) {
 	m, isLinker := g.machine.(Linker)
 	r := g.raft.Load()
 	if !isLinker || r == nil || !g.health.LacksSpace.Load() || g.Damaged() != nil {
 		return f, false
 	}
 	// The log does not count, or a replica would be replaced while its queues are still growing.
-	f = FullFollower{LastIndex: r.LastIndex(), Bytes: max(m.LinkedBytes(), m.BodyBytes())/100*replacementPercent - gainMin}
+	bytes := max(m.LinkedBytes(), m.BodyBytes()) + usableBytes
+	f = FullFollower{LastIndex: r.LastIndex(), Bytes: bytes / 100 * replacementPercent}
 	return f, f.Bytes > 0
 }
 
@@ -56,26 +58,27 @@ func (g *Group) IsTooLargeFor(f FullFollower) bool {
 	return isLinker && leads && g.AppliedIndex() > f.LastIndex && m.BodyBytes() > f.Bytes
 }
 
-// PrepareReplacement reports whether this replica leads, and has a snapshot that can replace a follower's data.
-// If only its unused space prevents that, it takes a step towards freeing it.
-func (g *Group) PrepareReplacement(ctx context.Context, f FullFollower, freeBytes func() int64) bool {
+// PrepareReplacement reports whether this replica leads, and has a snapshot that can replace a follower's data, and its
+// size. If only its unused space prevents that, it takes a step towards freeing it.
+func (g *Group) PrepareReplacement(ctx context.Context, f FullFollower, freeBytes func() int64) (bytes int64, ok bool) {
 	m, isLinker := g.machine.(Linker)
 	_, leads := g.LeadingTerm()
 	if !isLinker || !leads || g.AppliedIndex() <= f.LastIndex || m.BodyBytes() > f.Bytes {
-		return false
+		return 0, false
 	}
-	if g.canReplace(f) {
-		return true
+	if bytes, ok = g.canReplace(f); ok {
+		return bytes, true
 	}
 	g.Reclaim(ctx, Shortage{Alarm: true, FreeBytes: freeBytes})
 	return g.canReplace(f)
 }
 
-func (g *Group) canReplace(f FullFollower) bool {
+func (g *Group) canReplace(f FullFollower) (bytes int64, ok bool) {
 	linkedBytes, err := g.stores.snapshots.LinkedBytes()
 	laterBytes := 2 * g.fsm.logGrowth.bytesSinceSnapshot() // in the log, and in files
-	fits := linkedBytes+g.snapshots.lastBytes.Load()+laterBytes <= f.Bytes
+	bytes = linkedBytes + g.snapshots.lastBytes.Load() + laterBytes
+
 	first, firstErr := g.stores.log.FirstIndex()
 	sendsSnapshot := firstErr == nil && first != 1 // a complete log would fill the follower's disk again
-	return err == nil && fits && sendsSnapshot && g.snapshots.lastIndex.Load() > f.LastIndex
+	return bytes, err == nil && bytes <= f.Bytes && sendsSnapshot && g.snapshots.lastIndex.Load() > f.LastIndex
 }

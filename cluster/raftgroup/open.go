@@ -98,6 +98,8 @@ type Environment struct {
 	Tuning tuning.Tuning
 	// Background paces the I/O of snapshots on Files. It may be nil.
 	Background *background.Scheduler
+	// DiskBytes is the size of the disk, or 0 if it is unknown.
+	DiskBytes int64
 
 	Heartbeat time.Duration   // Raft's heartbeat, election and leader lease timeout
 	CacheMax  int64           // bytes of the newest entries that each group keeps in memory

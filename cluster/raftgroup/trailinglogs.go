@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,12 @@ const (
 	trailingEntriesMin = 16
 	// A group with a large state keeps entries up to the state's size divided by trailingDivisor. For a
 	// follower that lacks more than that, the snapshot is about as cheap. trailingBytesMax amounts to a few
-	// seconds of disk throughput and a small part of a disk. trailingEntriesMax limits the memory that the
-	// kept entries use.
+	// seconds of disk throughput. trailingEntriesMax limits the memory that the kept entries use.
 	trailingDivisor    = 2
 	trailingBytesMax   = 256 << 20
 	trailingEntriesMax = 64 << 10
+	// The entries cannot be freed while a replica is absent, so they take at most 1/trailingDiskDivisor of the disk.
+	trailingDiskDivisor = 16
 	// A peer that does not report its position within peerIndexTimeout is asked again after peerIndexRetry.
 	peerIndexTimeout = 500 * time.Millisecond
 	peerIndexRetry   = 5 * time.Second
@@ -48,9 +50,10 @@ type tailSizer interface {
 }
 
 // trailingCount returns how many entries to keep after a snapshot of a state that has stateBytes of messages.
-func trailingCount(log tailSizer, stateBytes int64) uint64 {
+func trailingCount(log tailSizer, stateBytes, diskBytes int64) uint64 {
+	bytesMax := cmp.Or(min(trailingBytesMax, diskBytes/trailingDiskDivisor), trailingBytesMax)
 	minCount := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
-	return max(minCount, log.CountNewestWithin(min(stateBytes/trailingDivisor, trailingBytesMax), trailingEntriesMax))
+	return max(minCount, log.CountNewestWithin(min(stateBytes/trailingDivisor, bytesMax), trailingEntriesMax))
 }
 
 // updateTrailingLogs sets the number of entries that Raft keeps at the next snapshot.
@@ -67,7 +70,7 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 	g.reloadMu.Lock()
 	defer g.reloadMu.Unlock()
 	c := r.ReloadableConfig() // start from the current values, because ReloadConfig also applies zero values
-	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, stateBytes))
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, stateBytes, g.env.DiskBytes))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)
 	}
@@ -76,7 +79,7 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 
 // dropTrailingLogs deletes the trailing entries that no replica lacks, if the log has more than gainMin bytes to
 // spare. The others stay even on a full disk: their replica would need a snapshot instead, and its disk is
-// probably too full for one.
+// probably too full for one beside its own data.
 func (g *Group) dropTrailingLogs(ctx context.Context, gainMin int64) error {
 	log, hasSizes := g.stores.log.(tailSizer)
 	r := g.raft.Load()

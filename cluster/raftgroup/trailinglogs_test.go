@@ -34,9 +34,16 @@ func TestTrailingCount(t *testing.T) {
 		{"a deep queue of huge messages", 64 * mib, 10 * gib, 16},
 		{"many small entries in a deep queue", 100, 10 * gib, 64 * kib},
 	} {
-		if got := trailingCount(uniformLog(c.entryBytes), c.stateBytes); got != c.want {
+		if got := trailingCount(uniformLog(c.entryBytes), c.stateBytes, 100*gib); got != c.want {
 			t.Errorf("%s: %d entries, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+func TestTrailingLogsTakeLittleOfASmallDisk(t *testing.T) {
+	const entryBytes, diskBytes = 256 << 10, 1 << 30
+	if got := trailingCount(uniformLog(entryBytes), diskBytes*3/4, diskBytes) * entryBytes; got != diskBytes/16 {
+		t.Errorf("%d MiB of entries are kept", got>>20)
 	}
 }
 

@@ -21,5 +21,5 @@ func (g *Group) isRecycleWorthwhile() bool {
 	}
 	bodyBytes := m.BodyBytes()
 	writeBytes := min(bodyBytes, g.fsm.logGrowth.bytesSinceSnapshot()) + g.snapshots.lastBytes.Load()
-	return log.BytesBefore(trailingCount(log, bodyBytes)) >= recycleGainMin*(writeBytes+snapshotOverhead)
+	return log.BytesBefore(trailingCount(log, bodyBytes, g.env.DiskBytes)) >= recycleGainMin*(writeBytes+snapshotOverhead)
 }

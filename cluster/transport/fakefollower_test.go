@@ -121,7 +121,7 @@ func newFakeFollowerOn(t testing.TB, fs *vfs.Mem) *fakeFollower {
 		Health: new(Health),
 		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), OnClose: func(*Transport) {},
 		Snapshots: f.store, BulkTimeout: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
-		FreeBytes: func() int64 { return f.freeBytes },
+		Reservations: &Reservations{Usable: func() int64 { return f.freeBytes }},
 	})
 	f.work.Go(f.runRaft)
 	t.Cleanup(f.stop)

@@ -116,6 +116,7 @@ type fetcher struct {
 	conn     net.Conn
 	gid      uint64
 	receiver *snapshot.Receiver
+	space    *reservation
 	timeout  time.Duration
 	rate     *Limiter // for the blocks with rpc.FlagLimited
 	counters *FetchCounters
@@ -237,6 +238,7 @@ func (f *fetcher) store(a pendingFetch, data []byte) error {
 	if err := f.receiver.WriteAt(a.file, data, a.off); err != nil {
 		return err
 	}
+	f.space.release(int64(len(data)))
 	f.counters.fetchedBytes.Add(uint64(len(data)))
 	fileIndex := f.storedPos.index
 	if f.storedPos = f.advance(f.storedPos, len(data)); f.storedPos.index == fileIndex {

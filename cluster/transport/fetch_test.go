@@ -229,7 +229,7 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 		o, f := newLeaderStore(t), newFakeFollower(t)
 		a := clustertest.Segment(1, 5000)
 		o.takeSnapshot(10, a)
-		f.freeBytes = freeSpaceMin + 5000 + testStateBytes - 1
+		f.freeBytes = 5000 + testStateBytes - 1
 		if err := f.fetchFrom(o, noWrap); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
 			t.Errorf("got %v", err)
 		}
@@ -244,6 +244,26 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.checkSnapshot(10, a)
+	})
+}
+
+func TestSnapshotsShareTheFreeSpace(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		o, f := newLeaderStore(t), newFakeFollower(t)
+		o.takeSnapshot(10, clustertest.Segment(1, 5000))
+		f.freeBytes = 9000 + testStateBytes
+
+		otherGroup := reservation{all: f.tr.Reservations}
+		clustertest.Must(t, otherGroup.take(5000))
+		if err := f.fetchFrom(o, noWrap); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
+			t.Errorf("beside another snapshot: got %v", err)
+		}
+
+		otherGroup.release(5000)
+		clustertest.Must(t, f.fetchFrom(o, noWrap))
+		if bytes := f.tr.Reservations.Bytes(); bytes != 0 {
+			t.Errorf("%d bytes stay reserved", bytes)
+		}
 	})
 }
 

@@ -1,12 +1,12 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -18,12 +18,6 @@ import (
 	"warren/cluster/wire"
 	"warren/storage/snapshot"
 )
-
-// freeSpaceMin is the disk space that must stay free. A snapshot that would use part of it is rejected,
-// because the process exits if its log cannot grow.
-const freeSpaceMin = 64 << 20
-
-var errNoSpace = errors.New("not enough disk space on this node for the snapshot")
 
 // ServeBulk receives one snapshot on c for the group that it names.
 func ServeBulk(c net.Conn, find func(gid uint64) *Transport) error {
@@ -97,14 +91,17 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 	defer t.installSlot.release(in)
 	defer context.AfterFunc(t.ctx, in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
-	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
+
+	space := &reservation{all: t.Reservations}
+	defer space.release(math.MaxInt64)
+	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return space.take(bytes + cmd.Size) })
 	t.Health.LacksSpace.Store(errors.Is(err, errNoSpace))
 	if err != nil {
 		t.Fetches.refused.Add(1)
 		log.Error("rejected a snapshot from a peer", "err", err)
 		return nil, err
 	}
-	if err := t.download(c, cmd, receiver); err != nil {
+	if err := t.download(c, cmd, receiver, space); err != nil {
 		log.Warn("snapshot transfer failed; the received files are kept for the next attempt", "err", err)
 		return nil, errors.Join(err, receiver.Close(false))
 	}
@@ -123,7 +120,7 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 }
 
 // download fetches the missing files of a snapshot, and then its state.
-func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, receiver *snapshot.Receiver) error {
+func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, receiver *snapshot.Receiver, space *reservation) error {
 	missing := receiver.Missing()
 	neededBytes := cmd.Size
 	for _, l := range missing {
@@ -134,7 +131,7 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 	t.Fetches.skippedBytes.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", neededBytes, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missingFiles: missing}
+		p := fetcher{conn: c, gid: t.Group, receiver: receiver, space: space, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missingFiles: missing}
 		if err := p.run(t.ctx); err != nil {
 			return err
 		}
@@ -143,16 +140,6 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 		}
 	}
 	return receiver.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
-}
-
-// checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and
-// logged.
-func (t *Transport) checkFreeSpace(neededBytes int64) error {
-	free, reserved := t.FreeBytes(), cmp.Or(t.FreeBytesMin, freeSpaceMin)
-	if neededBytes < 0 || neededBytes > free-reserved { // a peer's sizes can overflow
-		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, neededBytes, free, reserved)
-	}
-	return nil
 }
 
 // chunkReader reads the chunks of a snapshot's state. A truncated stream is an error, never io.EOF.

@@ -105,8 +105,7 @@ type Options struct {
 	BulkTimeout  time.Duration   // idle timeout of bulk connections; 0: bulkIdleTimeout
 	Rate         *Limiter        // shared by the node
 	Fetches      *FetchCounters  // shared by the node
-	FreeBytes    func() int64    // free disk space
-	FreeBytesMin int64           // what a snapshot must leave of it; 0 selects freeSpaceMin
+	Reservations *Reservations   // shared by the node
 }
 
 var (

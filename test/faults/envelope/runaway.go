@@ -17,14 +17,11 @@ var runaways = map[string]string{
 	"amqp10":    "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
 	"stomp":     "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
 
-	// A node that has missed a crowd's last messages needs a snapshot, which does not fit beside its files on 512 MiB.
-	"publishers": "disk=1024 messages=85000 size=16000 reading=slow prefetch=100 publishers=1000",
-
+	"publishers":   "disk=512 messages=42000 size=16000 reading=slow prefetch=100 publishers=1000",
 	"dead-letters": "disk=512 messages=14000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	"queues":       "disk=512 messages=170 size=4000 reading=slow prefetch=1 queues=1000",
 
-	// On 512 MiB, a disk can reach its alarm while the absent node catches up and another is killed.
-	"absence": "disk=1024 messages=28000 size=50000 start=late prefetch=100 beside=absence",
+	"absence": "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=absence",
 	"moves":   "disk=512 messages=14000 size=50000 start=late prefetch=100 beside=moves",
 
 	"quota":           "quota=128 messages=5000 size=50000 start=late prefetch=100",

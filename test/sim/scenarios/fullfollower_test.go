@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"warren/node/settings"
 	"warren/storage/vfs"
 )
@@ -147,7 +149,9 @@ func TestRebuildOfFullFollowerWaitsForSpace(t *testing.T) {
 	})
 }
 
-func TestFullFollowerIsRebuiltWithoutAnAlarm(t *testing.T) {
+// simulateReturnWith restarts a follower that has 600 kB of old messages and so much free space. It needs a snapshot with
+// 700 kB of other messages, which does not fit beside them.
+func simulateReturnWith(t *testing.T, freeBytes int64, test func(*fullFollowers)) {
 	skipIfShort(t, "fills a disk")
 	withShortLog := func(cfg *settings.Config) {
 		cfg.Tuning.Limits.QueueSnapshotEntries, cfg.Tuning.Limits.QueueTrailingEntries = 20, 16
@@ -158,17 +162,38 @@ func TestFullFollowerIsRebuiltWithoutAnAlarm(t *testing.T) {
 			f.Publish("", "purged", body)
 		}
 		check(f.t, f.Heal())
+
 		restart := f.Kill(3)
 		f.fill()
 		f.room.Store(0)
-		f.freeMin.Store(smallLimitBytes * 5 / 4) // above the limit, but too little for the snapshot
+		f.freeMin.Store(freeBytes)
 		restart()
 		f.awaitInLog("rejected a snapshot")
+		test(f)
+	}, withShortLog)
+}
+
+func TestFullFollowerIsRebuiltWithoutAnAlarm(t *testing.T) {
+	simulateReturnWith(t, smallLimitBytes*5/4, func(f *fullFollowers) {
 		f.purge()
 		f.awaitInLog(rebuildStarted)
 		f.room.Store(smallRoomBytes)
 		f.requireRecovery()
-	}, withShortLog)
+	})
+}
+
+func TestFollowerIsRebuiltIfALargerCopyFitsInItsPlace(t *testing.T) {
+	simulateReturnWith(t, 800_000, func(f *fullFollowers) {
+		f.With(func(ch *amqp091.Channel) (err error) {
+			for i := 0; i < 40 && err == nil; i++ {
+				_, _, err = ch.Get("purged", true)
+			}
+			return err
+		})
+		f.awaitInLog(rebuildStarted)
+		f.room.Store(smallDiskBytes)
+		f.requireRecovery()
+	})
 }
 
 func TestFullFollowerKeepsWhatRestoredDisksLack(t *testing.T) {
