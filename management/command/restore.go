@@ -23,6 +23,8 @@ const (
 	// restoreRetryTimeout is how long a restore retries a failing node.
 	restoreRetryTimeout  = time.Minute
 	restoreRetryInterval = time.Second
+	// restoreQuietWait is how long it does so without saying why. An election, or freeing the log's space, takes less.
+	restoreQuietWait = 3 * time.Second
 	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
 	// ready. launchTimeout is short, because a wrong --data-dir is indistinguishable from a node that has not
 	// started yet.
@@ -419,15 +421,23 @@ func asDataError(err error) error {
 func (r *restore) post(ctx context.Context, path string, body []byte) ([]byte, error) {
 	retry := time.NewTicker(restoreRetryInterval)
 	defer retry.Stop()
+	isAnnounced := false
 	for start := time.Now(); ; {
 		response, err := r.line.Nodes.Upload(ctx, path, body)
 		if err == nil || r.plan == nil { // without a plan, nothing has been changed
 			return response, err
 		}
+
 		var cliErr *client.Error
+		reason := strings.TrimPrefix(err.Error(), "Error:\n")
 		if !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(start) > restoreRetryTimeout {
-			return nil, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.enqueuedCount)
+			return nil, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", reason, r.enqueuedCount)
 		}
+		if !isAnnounced && time.Since(start) >= restoreQuietWait {
+			r.line.warn("the restore waits for up to %.0f s: %s", restoreRetryTimeout.Seconds(), reason)
+			isAnnounced = true
+		}
+
 		select {
 		case <-retry.C:
 		case <-ctx.Done():

@@ -23,7 +23,7 @@ type Account struct {
 	IsKeptStuck bool
 	// Log is the size of the Raft log's files.
 	Log int64
-	// Reserved is what moves of queues are about to write.
+	// Reserved is what moves of queues and incoming snapshots are about to write.
 	Reserved int64
 	// Freeing is the space that has gone since the node last freed what it could, and that no message explains: the files
 	// of removed messages, the growth of the log, and other programs' files. The next attempt frees or writes off all of it.
@@ -50,9 +50,11 @@ func (t threshold) of(spaceBytes int64) int64 {
 }
 
 var (
+	// critical stops a restore. It is lower than shortageBegins, so that the backup of a blocked queue fits again.
+	critical = threshold{percent: 6, bytesMax: 512 << 20}
 	// shortageBegins leaves room for the neighbours of a blocked queue, and for its messages that are on their way.
-	shortageBegins = threshold{percent: 14, bytesMax: 1024 << 20}
-	shortageEnds   = threshold{percent: 18, bytesMax: 1280 << 20}
+	shortageBegins = threshold{percent: 12, bytesMax: 1024 << 20}
+	shortageEnds   = threshold{percent: 17, bytesMax: 1280 << 20}
 	// nearlyShort is where only live messages may take more. It also lets the first of several similar disks block a queue.
 	nearlyShort = threshold{percent: 22, bytesMax: 4096 << 20}
 )

@@ -73,7 +73,7 @@ func (a *Account) isShort(last *Plan) bool {
 func (p *Plan) block(a *Account, last *Plan) {
 	if p.Alarm { // operators also raise it on purpose, so it says nothing about any queue
 		p.isShort, p.judge = last.isShort, last.judge
-		p.Block = blocking.DiskReport{NearlyShort: true, Largest: last.Block.Largest}
+		p.Block = blocking.DiskReport{NearlyShort: true, IsCritical: true, Largest: last.Block.Largest}
 		return
 	}
 
@@ -89,6 +89,7 @@ func (p *Plan) block(a *Account, last *Plan) {
 		return
 	}
 
+	p.Block.IsCritical = headroom < critical.of(a.capacity())
 	p.Block.IsFreeing = yielding > a.considerable() || a.LastEffort != Thorough
 	p.Block.Largest = last.Block.Largest
 	if a.Queues == nil {

@@ -23,10 +23,13 @@ type DiskReport struct {
 	Largest []LargeQueue
 	// IsFreeing is set while the node frees unused space, which may end the shortage.
 	IsFreeing bool
+	// IsCritical is set from a little before the alarm.
+	IsCritical bool
 }
 
 func (r DiskReport) equal(other DiskReport) bool {
-	return r.NearlyShort == other.NearlyShort && r.IsFreeing == other.IsFreeing && slices.Equal(r.Largest, other.Largest)
+	isEquallyFull := r.NearlyShort == other.NearlyShort && r.IsCritical == other.IsCritical
+	return isEquallyFull && r.IsFreeing == other.IsFreeing && slices.Equal(r.Largest, other.Largest)
 }
 
 // LargeQueue is a queue that fills a disk.
@@ -61,7 +64,7 @@ func (t *Table) diskFrameLocked() []byte {
 		frame = fields.AppendUint(frame, uint64(q.ID))
 		frame = fields.AppendBool(frame, q.OnlyHandovers)
 	}
-	return frame
+	return fields.AppendBool(frame, r.IsCritical) // the last release ignores this, and does not send it
 }
 
 // ReceiveDiskReport handles a peer.FrameDiskReport.
@@ -70,6 +73,7 @@ func (t *Table) ReceiveDiskReport(from mq.NodeID, p *fields.Reader) {
 	for range p.Count() {
 		r.Largest = append(r.Largest, LargeQueue{ID: mq.QueueID(p.Uint()), OnlyHandovers: p.Bool()})
 	}
+	r.IsCritical = p.More() && p.Bool()
 
 	if p.Err() == nil {
 		t.update(func() { t.diskReports[from] = r })
@@ -90,7 +94,7 @@ func (t *Table) findOnShortDiskLocked(v *meta.View) map[mq.QueueID]LargeQueue {
 			}
 
 			if _, isKnown := hasRoom[q.Group]; !isKnown {
-				hasRoom[q.Group] = t.majorityHasRoomLocked(v.Group(q.Group))
+				hasRoom[q.Group] = t.majorityHasRoomLocked(v.Group(q.Group), func(r DiskReport) bool { return r.NearlyShort })
 			}
 
 			// A node that is freeing space has no smaller disk than the others. It only needs a moment.
@@ -114,9 +118,28 @@ func (t *Table) HasLastingBlock(node mq.NodeID) bool {
 	return blocks && time.Since(since) >= lastingBlock
 }
 
+// FindCriticalDisk returns a node on whose disk a group would soon raise the alarm, or "". A group goes on without one
+// small disk.
+func (t *Table) FindCriticalDisk(id mq.GroupID) mq.NodeID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	group := t.view().Group(id)
+	if group == nil || t.majorityHasRoomLocked(group, func(r DiskReport) bool { return r.IsCritical }) {
+		return ""
+	}
+
+	for _, replica := range group.Replicas {
+		if t.diskReports[replica].IsCritical {
+			return replica
+		}
+	}
+	return ""
+}
+
 // majorityHasRoomLocked reports whether a group would still take many messages after the alarm of one small disk. Its
 // queues must not be limited to that disk. group is nil for the queues that only one node holds.
-func (t *Table) majorityHasRoomLocked(group *meta.Group) bool {
+func (t *Table) majorityHasRoomLocked(group *meta.Group, lacksRoom func(DiskReport) bool) bool {
 	if group == nil {
 		return false
 	}
@@ -124,7 +147,7 @@ func (t *Table) majorityHasRoomLocked(group *meta.Group) bool {
 	reachable := append(slices.Clip(t.lane.Peers()), t.lane.Self())
 	withRoom := 0
 	for _, node := range group.Replicas {
-		if slices.Contains(reachable, node) && !t.diskReports[node].NearlyShort {
+		if slices.Contains(reachable, node) && !lacksRoom(t.diskReports[node]) {
 			withRoom++
 		}
 	}

@@ -127,6 +127,19 @@ func TestOneShortDiskBlocksUnlessAMajorityHasRoom(t *testing.T) {
 	}
 }
 
+func TestOneCriticalDiskCountsOnlyWithoutAMajority(t *testing.T) {
+	c := newCluster(t)
+	c.tables["a"].SetDiskReport(DiskReport{NearlyShort: true, IsCritical: true})
+	if node := c.tables["c"].FindCriticalDisk(1); node != "" {
+		t.Errorf("two replicas have room, but got %q", node)
+	}
+
+	c.kill("b")
+	if node := c.tables["c"].FindCriticalDisk(1); node != "a" {
+		t.Errorf("one replica has room, but got %q", node)
+	}
+}
+
 func TestReasonFitsConnectionBlocked(t *testing.T) {
 	c := newCluster(t)
 	id := c.declare(t, "x"+strings.Repeat("é", 127))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -65,7 +66,10 @@ func checkDeadLetters(q *meta.Queue, messages []mq.Stored) error {
 
 // enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.
 func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message func(i int) outbox.Message) (int, error) {
-	// Only an alarm stops a restore. A backup that was taken at a quota, or on a nearly full disk, must fit again.
+	// A blocked queue does not stop a restore. A backup that was taken at a quota, or on a nearly full disk, must fit again.
+	if node := c.meta.View().NodeByID(c.alarms.Blocked.FindCriticalDisk(q.Group)); node != nil {
+		return 0, fmt.Errorf("the disk of %s has no room for more messages: enlarge it, or purge or consume queues", node.Name)
+	}
 	if err := c.alarms.AwaitAlarms(ctx, []route.Target{{Group: q.Group}}, func(string) {}); err != nil {
 		return 0, err
 	}

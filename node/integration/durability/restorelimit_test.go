@@ -11,11 +11,6 @@ import (
 	"warren/node/nodetest"
 )
 
-func startAtNewestLevel(t *testing.T) *nodetest.Node {
-	n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-	return n
-}
-
 func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 	for _, c := range []struct {
 		name, policy   string
@@ -33,7 +28,7 @@ func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodetest.RunSimulated(t, func(t *testing.T) {
-				n := startAtNewestLevel(t)
+				n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
 				ch := n.Channel()
 				nodetest.Declare(t, ch, "dead")
 				nodetest.DeclareFilledQueue(t, ch, "orders", nil, c.count, c.padding)
@@ -53,7 +48,7 @@ func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 
 func TestRestoreDoesNotBlameALimitForRejects(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := startAtNewestLevel(t)
+		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
 		ch := n.Channel()
 		nodetest.DeclareFilledQueue(t, ch, "orders", amqp091.Table{"x-max-length": 1000, "x-dead-letter-exchange": "amq.direct"}, 30, 500_000)
 		file := backUp(n)
