@@ -309,7 +309,6 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.reporter.WatchProgress)
 	tasks.Go(func() { n.leaders.LogOutages(tasksCtx, n.recorder.SetOutage) })
 	startTask(n.recorder.Run)
-	startTask(n.history.CopySamples)
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)

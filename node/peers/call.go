@@ -39,22 +39,22 @@ const (
 	StreamClients                         // a page of the publishers and readers of streams
 	StreamTracking                        // a page of a stream's stored offsets and publishing IDs
 	StreamAddresses                       // the addresses that the node advertises to stream clients
-	Timelines                             // the processes whose sampled statistics the node has
-	TimelineChanges                       // a page of the recent samples of one process
-	Command                               // a command from a tool that has the cluster secret
-	Sessions                              // a page of the sessions of an AMQP 1.0 connection
-	Fitness                               // the node's fitness to lead, and the delays of its peers
-	Holders                               // the consumers that a diagnosis may name
-	Subscriptions                         // a page of the topic filters of connected MQTT clients
-	SiteMember                            // the node's addresses and readiness, for a primary or a standby
-	Started                               // whether the node has caught up since its start
-	Events                                // events for the timeline
-	Activity                              // the caller has had activity, so findings may have changed
-	DroppedMessages                       // a search of the records of dropped messages
-	Forecast                              // the messages that other limits would remove from the queues that the node leads
-	Space                                 // the largest queues and vhosts on the node, and its free space
-	Clock                                 // the node's clocks
-	DiskProbe                             // whether the node's disk completes a write
+	_                                     // release 994c2204 asks for copies of the samples with these two, and does without
+	_
+	Command         // a command from a tool that has the cluster secret
+	Sessions        // a page of the sessions of an AMQP 1.0 connection
+	Fitness         // the node's fitness to lead, and the delays of its peers
+	Holders         // the consumers that a diagnosis may name
+	Subscriptions   // a page of the topic filters of connected MQTT clients
+	SiteMember      // the node's addresses and readiness, for a primary or a standby
+	Started         // whether the node has caught up since its start
+	Events          // events for the timeline
+	Activity        // the caller has had activity, so findings may have changed
+	DroppedMessages // a search of the records of dropped messages
+	Forecast        // the messages that other limits would remove from the queues that the node leads
+	Space           // the largest queues and vhosts on the node, and its free space
+	Clock           // the node's clocks
+	DiskProbe       // whether the node's disk completes a write
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

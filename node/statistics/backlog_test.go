@@ -67,7 +67,7 @@ func TestTrendDoesNotFlickerWithRandomArrivals(t *testing.T) {
 
 func TestBacklogUsesOnlySamplesOfTheCurrentTerm(t *testing.T) {
 	const now = 1000
-	s := &Sampler{timeline: timeline{tick: now, objects: newStore(objectTicks, objectBytes)}}
+	s := &Sampler{tick: now, objects: newStore(objectTicks, objectBytes)}
 	q := shard.QueueStats{ID: 1, IsLeader: true, Oldest: shard.Oldest{AgeMs: 9000}}
 	for tick := int64(now - trendTicks); tick <= now; tick++ {
 		q.Ready = uint64(600 + 50*(now-tick))

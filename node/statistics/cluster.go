@@ -22,7 +22,7 @@ const (
 	refsMax = 1000
 )
 
-// History merges the samples of the nodes that respond, and the copies of the others.
+// History merges the samples of the nodes that respond.
 type History struct {
 	Sampler *Sampler
 	Peers   peers.Network
@@ -38,7 +38,6 @@ type trendsRequest struct {
 // nodeSample is one node's response to a trendsRequest.
 type nodeSample struct {
 	node     string
-	isCopy   bool         // the sample has only history, from a copy of a process that has not responded
 	Trends   []api.Trends `json:"trends"`
 	Coverage *coverage    `json:"coverage"`
 }
@@ -61,7 +60,6 @@ type rankRequest struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (h History) HandlePeers() {
-	h.handleCopyRequests()
 	trendsCall.Handle(h.Peers, func(_ context.Context, _ string, r trendsRequest) (nodeSample, error) {
 		if len(r.Refs) > refsMax {
 			return nodeSample{}, peers.ErrMalformed
@@ -93,7 +91,6 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 			remote.node = peer
 			samples = append(samples, remote)
 		})
-		samples = append(samples, h.Sampler.copiedSamples(&request, samples)...)
 		c := newCoverageCheck(h.Sampler.src.Broker.View(), samples, &r)
 		for i, ref := range batch {
 			all = append(all, c.merge(i, ref))

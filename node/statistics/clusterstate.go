@@ -32,8 +32,6 @@ type coverage struct {
 	Last int64          `json:"t"`           // the latest tick
 	// Started is the latest tick before the node's process started.
 	Started int64 `json:"s"`
-	// Timeline identifies the samples.
-	Timeline uint64 `json:"i,omitempty"`
 }
 
 func (s *Sampler) currentState() clusterState {
@@ -106,17 +104,12 @@ func (s *Sampler) recordState(previousTick int64, state clusterState) {
 // coverageFor returns the cluster states needed for the ranges of a request and for the current rates.
 func (s *Sampler) coverageFor(r *api.Ranges) *coverage {
 	now := s.currentState()
-	c := s.pastCoverage(r)
-	c.Now, c.Started = now, s.startTick()
-	return c
-}
-
-// pastCoverage is like coverageFor, but omits the current state.
-func (t *timeline) pastCoverage(r *api.Ranges) *coverage {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	from, _ := firstTickOf(r)
-	return &coverage{Timeline: t.id, Last: t.tick, Past: slices.Clone(t.states[max(0, indexAt(t.states, min(from, t.tick-1))):])}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	past := s.states[max(0, indexAt(s.states, min(from, s.tick-1))):]
+	return &coverage{Now: now, Past: slices.Clone(past), Last: s.tick, Started: s.startTick()}
 }
 
 // indexAt returns the index of the state in effect at a tick, or -1.

@@ -58,9 +58,9 @@ func (s *Sampler) recordCoarse(previous int64) {
 // storeFor returns the store for an object's samples that start at tick from and are step ticks apart. It
 // also returns the row to use if the object has not changed in that store, and so has no series there. The
 // argument idleRow is the corresponding row for the full-resolution store.
-func (t *timeline) storeFor(k key, from, step int64, idleRow []int64) (*store, []int64) {
-	st := t.objects
-	if from >= t.tick-objectTicks {
+func (s *Sampler) storeFor(k key, from, step int64, idleRow []int64) (*store, []int64) {
+	st := s.objects
+	if from >= s.tick-objectTicks {
 		return st, idleRow
 	}
 	for level := range coarseLevels(k.Kind) {
@@ -69,9 +69,9 @@ func (t *timeline) storeFor(k key, from, step int64, idleRow []int64) (*store, [
 			break
 		}
 		if x := st.get(k); x != nil {
-			idleRow = x.rowAt(t.tick / span * span)
+			idleRow = x.rowAt(s.tick / span * span)
 		}
-		st = t.coarse[level]
+		st = s.coarse[level]
 	}
 	return st, idleRow
 }

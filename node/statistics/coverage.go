@@ -37,9 +37,7 @@ func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *covera
 	c := &coverageCheck{view: v, samples: samples, ranges: r, byTick: map[int64]*tickCoverage{}, uncoveredQueues: map[string]int{}}
 	states := make([]*clusterState, len(samples))
 	for i := range samples {
-		if !samples[i].isCopy {
-			states[i] = &samples[i].Coverage.Now
-		}
+		states[i] = &samples[i].Coverage.Now
 	}
 	c.current = c.summarize(states, 0)
 	c.countUncoveredQueues()
@@ -69,9 +67,9 @@ func (c *coverageCheck) countUncoveredQueues() {
 	}
 }
 
-// nodeIndex returns the index of a node's own response.
+// nodeIndex returns the index of a node's response.
 func (c *coverageCheck) nodeIndex(node string) int {
-	return slices.IndexFunc(c.samples, func(s nodeSample) bool { return s.node == node && !s.isCopy })
+	return slices.IndexFunc(c.samples, func(s nodeSample) bool { return s.node == node })
 }
 
 func (c *coverageCheck) coverageAt(tick int64) *tickCoverage {
@@ -90,12 +88,7 @@ func (c *coverageCheck) coverageAt(tick int64) *tickCoverage {
 func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCoverage {
 	tc := &tickCoverage{hasSample: make([]bool, len(states)), leaderIndexes: map[mq.GroupID]int{}}
 	var groups []mq.GroupID
-	majority, sampledBy := false, map[string]int{} // the number of each node's processes that have a sample
-	for i, r := range states {
-		if r != nil {
-			sampledBy[c.samples[i].node]++
-		}
-	}
+	majority := false
 	for i, r := range states {
 		if r == nil {
 			continue
@@ -110,9 +103,8 @@ func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCover
 		}
 		for _, node := range r.Up {
 			switch j := c.nodeIndex(node); {
-			case sampledBy[node] == 1:
-			case sampledBy[node] > 1, // its clock was set back
-				j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
+			case j != noNode && states[j] != nil:
+			case j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
 				tc.gap = max(tc.gap, api.NotSampled)
 			default:
 				tc.gap = api.NodeDown
@@ -170,7 +162,7 @@ func (tc *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 func (c *coverageCheck) leadersMoved(match func(mq.GroupID) bool) bool {
 	for _, s := range c.samples {
 		for _, r := range []*clusterState{s.Coverage.stateAt(s.Coverage.Last), s.Coverage.stateAt(s.Coverage.Last - 1)} {
-			if r != nil && !s.isCopy && slices.ContainsFunc(r.Groups, func(g mq.GroupID) bool {
+			if r != nil && slices.ContainsFunc(r.Groups, func(g mq.GroupID) bool {
 				return match(g) && slices.Contains(r.Led, g) != slices.Contains(s.Coverage.Now.Led, g)
 			}) {
 				return true

@@ -22,8 +22,6 @@ func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 			c.markTotalGaps(&t, name, ref, parts)
 			sum[name] = t
 		}
-	case api.ObjectNode:
-		c.markNodeGaps(sum, ref.Name, parts)
 	case api.ObjectQueue:
 		if q := c.view.QueueByID(mq.QueueID(ref.ID)); q != nil {
 			c.markQueueGaps(sum, q, parts)
@@ -102,47 +100,12 @@ func (c *coverageCheck) markTotalGaps(t *api.Trend, name string, ref api.ObjectR
 }
 
 // omitUnsampled subtracts from a gauge's i-th sample the parts of the processes that took no sample at that
-// tick. Their series repeat the last value, although they were paused or had ended.
+// tick. Their series repeat the last value, although they were paused.
 func (tc *tickCoverage) omitUnsampled(t *api.Trend, name string, i int, parts []api.Trends) {
 	for j, part := range parts {
 		if past := part[name].Past; !tc.hasSample[j] && i < len(past) {
 			t.Past[i] -= past[i]
 		}
-	}
-}
-
-// markNodeGaps marks the gaps in a node's own metrics, if they include those of a process that has not responded.
-func (c *coverageCheck) markNodeGaps(sum api.Trends, node string, parts []api.Trends) {
-	if !slices.ContainsFunc(c.samples, func(s nodeSample) bool { return s.isCopy && s.node == node }) {
-		return
-	}
-	process := func(tc *tickCoverage) int {
-		for j, s := range c.samples {
-			if s.node == node && tc.hasSample[j] {
-				return j
-			}
-		}
-		return noNode
-	}
-	for name, t := range sum {
-		if process(c.current) == noNode {
-			t.Doubt.Now, t.Doubt.Rate = api.NodeDown, api.NodeDown
-		}
-		c.markSampleGaps(&t, name, func(i int, end, start *tickCoverage) api.Gap {
-			j := process(end)
-			switch {
-			case !slices.ContainsFunc(parts, func(part api.Trends) bool { return i < len(part[name].Past) }):
-				return api.NotSampled
-			case j == noNode || !api.IsGauge(name) && process(start) != j:
-				return api.NodeDown
-			case i >= len(parts[j][name].Past):
-				return api.NotSampled
-			case api.IsGauge(name):
-				t.Past[i] = parts[j][name].Past[i]
-			}
-			return 0
-		})
-		sum[name] = t
 	}
 }
 

@@ -52,12 +52,6 @@ func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
 	return nodeSample{node: node, Trends: []api.Trends{t}, Coverage: &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
 }
 
-// copyUntil turns a response into the copy of a process whose last tick was last.
-func copyUntil(last int64, s nodeSample) nodeSample {
-	s.isCopy, s.Coverage.Last = true, last
-	return s
-}
-
 func readyTrend(now int64, past ...int64) api.Trends {
 	return api.Trends{"messages_ready": {Now: now, Past: past}}
 }
@@ -102,15 +96,6 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
 			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
 		}, "7: 7 7 no_leader node_down node_down"},
-		{"a lost leader has a copy", cluster, "messages_ready", []nodeSample{
-			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
-			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
-			copyUntil(101, sampleFrom("c", readyTrend(0, 3, 3, 3, 3, 2), stateAt(0, "abc", 2))),
-		}, "7: 7 7 no_leader 7 6"},
-		{"a restarted node has a copy", cluster, "publish", []nodeSample{
-			sampleFrom("a", publishTrend(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2)), sampleFrom("b", publishTrend(2, 1), stateAt(103, "ab")),
-			copyUntil(102, sampleFrom("b", publishTrend(0, 0, 0, 2, 3), stateAt(0, "ab"))),
-		}, "92: 6 node_down 7 8"},
 		{"a paused leader resumes", cluster, "messages_ready", []nodeSample{
 			sampleFrom("a", readyTrend(7, 7, 7, 7, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1, 2), stateAt(104, "abc", 1, 2)),
 			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab"), stateAt(104, "abc")),

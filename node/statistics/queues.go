@@ -1,6 +1,7 @@
 package statistics
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -37,17 +38,17 @@ func (s *Sampler) recordQueues(state *clusterState) {
 		if s.src.OnActivity != nil {
 			s.src.OnActivity()
 		}
-		k, g := queueKey(q.ID), mq.MetadataGroup
+		g := mq.MetadataGroup
 		if record := v.QueueByID(q.ID); record != nil {
 			g = record.Group
 		}
 		switch {
 		case q.IsLeader && s.led[g] && (previous[g] == 0 || previous[g] != state.terms[g]): // the earlier rows belong to an earlier term
-			s.addLengths(k, s.withLength(k, queueRowBefore(q)), queueRow(q))
+			s.addQueueRow(q.ID, s.withLength(q.ID, queueRowBefore(q)), queueRow(q))
 		case q.IsLeader:
-			s.addLengths(k, queueRowBefore(q), queueRow(q))
+			s.addQueueRow(q.ID, queueRowBefore(q), queueRow(q))
 		case state.terms[g] == 0: // this node no longer leads the queue, and records a length of 0
-			s.addLengths(k, s.withLength(k, queueRow(q)), queueRow(q))
+			s.addQueueRow(q.ID, s.withLength(q.ID, queueRow(q)), queueRow(q))
 		}
 	})
 	for g, term := range state.terms {
@@ -71,17 +72,42 @@ func (s *Sampler) recordNewTerm(v *meta.View, g mq.GroupID) {
 	depths := replica.SampledDepths()
 	var changed []mq.QueueID
 	for q := range v.QueuesOf(g) {
-		if k := queueKey(q.ID); !s.led[g] && s.objects.get(k) == nil {
-			s.setLength(k, depths[q.ID])
-		} else if s.lengths[k].Depth != depths[q.ID] {
+		if !s.led[g] && s.objects.get(queueKey(q.ID)) == nil {
+			s.setLength(q.ID, depths[q.ID])
+		} else if s.lengths[q.ID] != depths[q.ID] {
 			changed = append(changed, q.ID)
 		}
 	}
 	for batch := range slices.Chunk(changed, queueBatchSize) {
 		for id, q := range s.src.Broker.QueueStats(batch) {
-			s.addLengths(queueKey(id), s.withLength(queueKey(id), queueRow(&q)), queueRow(&q))
+			s.addQueueRow(id, s.withLength(id, queueRow(&q)), queueRow(&q))
 		}
 	}
+}
+
+// addQueueRow adds a row of a queue, which begins with its ready and its unacknowledged messages.
+func (s *Sampler) addQueueRow(id mq.QueueID, before, row []int64) {
+	s.objects.add(queueKey(id), s.tick, before, row)
+	s.setLength(id, shard.Depth{Ready: uint64(row[0]), Unacked: uint64(row[1])})
+}
+
+func (s *Sampler) setLength(id mq.QueueID, d shard.Depth) {
+	if d == (shard.Depth{}) {
+		delete(s.lengths, id)
+	} else {
+		s.lengths[id] = d
+	}
+}
+
+// withLength replaces the lengths in the row of a queue by the latest recorded ones.
+func (s *Sampler) withLength(id mq.QueueID, row []int64) []int64 {
+	row[0], row[1] = int64(s.lengths[id].Ready), int64(s.lengths[id].Unacked)
+	return row
+}
+
+// pruneLengths discards the lengths of deleted queues.
+func (s *Sampler) pruneLengths(v *meta.View) {
+	maps.DeleteFunc(s.lengths, func(id mq.QueueID, _ shard.Depth) bool { return v.IsDeleted(id) })
 }
 
 // queueTrends returns this node's part of a queue's statistics. stats is nil unless the node leads the queue,
@@ -116,21 +142,21 @@ func (s *Sampler) addQueueState(all api.Trends, q *shard.QueueStats) {
 }
 
 // leaderTrends returns a queue's current values, and its samples from the ticks at which the node led it.
-func (t *timeline) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) api.Trends {
-	k, from, idleRow := queueKey(q.ID), t.arrivalTick(q), queueRowBefore(stats)
+func (s *Sampler) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) api.Trends {
+	k, from, idleRow := queueKey(q.ID), s.arrivalTick(q), queueRowBefore(stats)
 	if _, isLocal := q.Group.Local(); isLocal {
 		from = max(from, (stats.Since.Unix()+tickSeconds-1)/tickSeconds)
-		return t.buildTrends(t.finderFor(k, from, idleRow, r.Idle && stats.IsLeader), queueNames, queueRow(stats), r)
+		return s.buildTrends(s.finderFor(k, from, idleRow, r.Idle && stats.IsLeader), queueNames, queueRow(stats), r)
 	}
-	t.mu.Lock()
-	t.withLength(k, idleRow)
-	t.mu.Unlock()
-	all := t.buildTrends(t.finderFor(k, from, idleRow, r.Idle), queueNames, queueRow(stats), r)
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	s.mu.Lock()
+	s.withLength(q.ID, idleRow)
+	s.mu.Unlock()
+	all := s.buildTrends(s.finderFor(k, from, idleRow, r.Idle), queueNames, queueRow(stats), r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	until, step, _ := ticksOf(r, r.Lengths)
 	for i := range all["messages_ready"].Past {
-		if j := indexAt(t.states, until-int64(i)*step); j < 0 || !slices.Contains(t.states[j].Led, q.Group) {
+		if j := indexAt(s.states, until-int64(i)*step); j < 0 || !slices.Contains(s.states[j].Led, q.Group) {
 			for _, name := range queueNames[:2] {
 				if past := all[name].Past; i < len(past) {
 					past[i] = 0 // another node's samples cover that tick
@@ -142,14 +168,14 @@ func (t *timeline) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.R
 }
 
 // formerLeaderTrends returns the samples of a queue that the node has led, or nil.
-func (t *timeline) formerLeaderTrends(q *meta.Queue, r *api.Ranges) api.Trends {
-	t.mu.Lock()
-	hasSamples := t.led[q.Group] && (r.Idle || slices.ContainsFunc(t.stores(), func(st *store) bool { return st.get(queueKey(q.ID)) != nil }))
-	t.mu.Unlock()
+func (s *Sampler) formerLeaderTrends(q *meta.Queue, r *api.Ranges) api.Trends {
+	s.mu.Lock()
+	hasSamples := s.led[q.Group] && (r.Idle || slices.ContainsFunc(s.stores(), func(st *store) bool { return st.get(queueKey(q.ID)) != nil }))
+	s.mu.Unlock()
 	if _, wantsPast := firstTickOf(r); !wantsPast || !hasSamples {
 		return nil
 	}
-	all := t.leaderTrends(q, &shard.QueueStats{}, r)
+	all := s.leaderTrends(q, &shard.QueueStats{}, r)
 	for name, trend := range all {
 		all[name] = api.Trend{Past: trend.Past}
 	}
@@ -157,20 +183,20 @@ func (t *timeline) formerLeaderTrends(q *meta.Queue, r *api.Ranges) api.Trends {
 }
 
 // streamReadTrends returns the deliveries of a stream to the node's clients. before is the latest sample.
-func (t *timeline) streamReadTrends(id mq.QueueID, before, now *mq.MessageStats, r *api.Ranges) api.Trends {
-	return t.buildTrends(t.finderFor(streamReadsKey(id), 0, streamReadsRow(before), r.Idle), streamReadNames, streamReadsRow(now), r)
+func (s *Sampler) streamReadTrends(id mq.QueueID, before, now *mq.MessageStats, r *api.Ranges) api.Trends {
+	return s.buildTrends(s.finderFor(streamReadsKey(id), 0, streamReadsRow(before), r.Idle), streamReadNames, streamReadsRow(now), r)
 }
 
 // arrivalTick returns the tick at which a queue moved to its current group, or 0 if the queue has not moved
 // since the oldest sample.
-func (t *timeline) arrivalTick(q *meta.Queue) int64 {
+func (s *Sampler) arrivalTick(q *meta.Queue) int64 {
 	if q.Arrived == 0 {
 		return 0
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.metadataIndexes.empty() || t.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.metadataIndexes.empty() || s.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
 		return 0
 	}
-	return min(t.tick+1, t.metadataIndexes.firstTickReaching(int64(q.Arrived)))
+	return min(s.tick+1, s.metadataIndexes.firstTickReaching(int64(q.Arrived)))
 }

@@ -3,8 +3,8 @@ package statistics
 import (
 	"context"
 	"maps"
-	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"warren/broker"
@@ -53,17 +53,25 @@ type Sources struct {
 type Sampler struct {
 	src       Sources
 	startedAt time.Time
-	copies    copySet
 
-	timeline                    // its mu also guards the fields below
-	vhosts   map[string][]int64 // the latest row of each vhost
-	view     *meta.View         // at the latest tick
+	mu              sync.Mutex // guards the fields below
+	tick            int64      // the latest recorded tick
+	totals          [len(totalSpans)]series
+	metadataIndexes series // metadata log index at each tick
+	objects         *store
+	coarse          [len(coarseBytes)]*store
+	states          []clusterState      // oldest first
+	led             map[mq.GroupID]bool // the groups that the node has led
+	// lengths has the latest recorded length of each queue that is not empty. It is the queue's value at all ticks for
+	// which the stores have no series.
+	lengths map[mq.QueueID]shard.Depth
+	vhosts  map[string][]int64 // the latest row of each vhost
+	view    *meta.View         // at the latest tick
 }
 
 // New returns an empty Sampler.
 func New(src Sources) *Sampler {
 	s := &Sampler{src: src, startedAt: time.Now()}
-	s.node = src.Node
 	s.reset(s.startTick())
 	return s
 }
@@ -75,10 +83,20 @@ func (s *Sampler) startTick() int64 {
 	return wallclock.Reading(s.src.Clock.LatestMs).FromLocal(s.startedAt).Unix() / tickSeconds
 }
 
+// reset discards all samples.
 func (s *Sampler) reset(tick int64) {
-	s.clear(rand.Uint64(), tick, 1)
-	s.vhosts = map[string][]int64{}
+	s.totals, s.metadataIndexes, s.states = [len(totalSpans)]series{}, series{}, nil
+	s.led, s.lengths, s.vhosts = map[mq.GroupID]bool{}, map[mq.QueueID]shard.Depth{}, map[string][]int64{}
+
+	s.objects = newStore(objectTicks, objectBytes)
+	s.objects.completeSince = tick
+	for level := range s.coarse {
+		s.resetCoarse(level, tick)
+	}
 }
+
+// stores returns the stores of objects, the finest first.
+func (s *Sampler) stores() []*store { return append([]*store{s.objects}, s.coarse[:]...) }
 
 // Metric names for the rows of each kind of object.
 var (
@@ -221,7 +239,7 @@ func (s *Sampler) recordVHosts(rows map[string][]int64) {
 	}
 	for vhost, row := range rows {
 		if before := s.latestVHostRow(vhost); !slices.Equal(before, row) {
-			s.addLengths(key{Kind: byte(api.ObjectVHost), VHost: vhost}, before, row)
+			s.objects.add(key{Kind: byte(api.ObjectVHost), VHost: vhost}, s.tick, before, row)
 			s.vhosts[vhost] = row
 		}
 	}
@@ -274,17 +292,19 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 	deleted := map[string]bool{}
 	for h := range previous.VHosts() {
 		if !v.SameVHost(previous, h.Name) {
-			deleted[h.Name], s.deletedVHosts[h.Name] = true, s.tick
+			deleted[h.Name] = true
 		}
 	}
 	if len(deleted) == 0 {
 		return
 	}
-	s.removeVHosts(deleted)
-	for _, t := range s.copies.list() {
-		t.mu.Lock()
-		t.removeVHosts(deleted)
-		t.mu.Unlock()
+
+	for _, st := range s.stores() {
+		for k := range st.byKey {
+			if deleted[k.VHost] {
+				st.remove(k)
+			}
+		}
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-
-	"warren/internal/fields"
 )
 
 // series is the history of a row of values that are sampled together, indexed by tick. A row is stored only
@@ -16,7 +14,6 @@ type series struct {
 	oldestRow           []int64 // the row at firstTick
 	newestRow           []int64 // the row at lastTick
 	deltas              []byte  // the rows after the first: for each, the tick delta and the value deltas
-	lastSize            int     // the bytes of the last row in deltas
 }
 
 // seriesBytes is the fixed overhead of a series.
@@ -35,12 +32,11 @@ func (s *series) add(tick int64, row []int64) {
 	if tick <= s.lastTick || slices.Equal(row, s.newestRow) {
 		return
 	}
-	start := len(s.deltas)
 	s.deltas = binary.AppendUvarint(s.deltas, uint64(tick-s.lastTick))
 	for i, v := range row {
 		s.deltas = binary.AppendVarint(s.deltas, v-s.newestRow[i])
 	}
-	s.lastTick, s.lastSize = tick, len(s.deltas)-start
+	s.lastTick = tick
 	copy(s.newestRow, row)
 }
 
@@ -126,52 +122,4 @@ func (s *series) eachRow(until, step int64, n int, f func(row []int64)) {
 	for i := rowCount - 1; i >= 0; i-- {
 		f(rows[i*width : (i+1)*width])
 	}
-}
-
-// tail returns the rows after a tick, preceded by the row in effect at that tick if there is one.
-func (s *series) tail(since int64) series {
-	x := *s
-	if len(s.deltas) > 0 { // usually only the last row is needed, which takes no pass over the others
-		last := s.deltas[len(s.deltas)-s.lastSize:]
-		if ticks, size := binary.Uvarint(last); s.lastTick-int64(ticks) <= since {
-			x.firstTick, x.deltas, x.oldestRow = s.lastTick-int64(ticks), last, make([]int64, len(s.newestRow))
-			applyDeltas(x.oldestRow, last[size:])
-			for i, delta := range x.oldestRow {
-				x.oldestRow[i] = s.newestRow[i] - delta
-			}
-			return x
-		}
-	}
-	x.oldestRow = slices.Clone(s.oldestRow)
-	x.trim(since)
-	return x
-}
-
-// appendTail encodes the tail as one field of bytes: the width, and each row as deltas from the previous one or
-// from 0.
-func (s *series) appendTail(b []byte, since int64) []byte {
-	x := s.tail(since)
-	head := fields.AppendUint(fields.AppendUint(make([]byte, 0, 64), uint64(len(x.oldestRow))), uint64(x.firstTick))
-	for _, v := range x.oldestRow {
-		head = fields.AppendInt(head, v)
-	}
-	return append(append(fields.AppendUint(b, uint64(len(head)+len(x.deltas))), head...), x.deltas...)
-}
-
-// addTail adds the rows of an encoded tail, cut or padded to width. Versions differ only in the last metrics of
-// a row.
-func (s *series) addTail(tail []byte, width int) error {
-	p := fields.Read(tail)
-	sent, tick := p.Count(), int64(0)
-	row := make([]int64, max(sent, width))
-	for p.More() {
-		tick += int64(p.Uint())
-		for i := range sent {
-			row[i] += p.Int()
-		}
-		if p.Err() == nil {
-			s.add(tick, row[:width])
-		}
-	}
-	return p.Err()
 }

@@ -38,29 +38,6 @@ func newStore(ticks int64, bytes int) *store {
 // add records a row for an object. For a new object, before is the row that was in effect until then, or nil
 // if that is unknown. If the store is still full after pruning, add drops the row and the object's history.
 func (s *store) add(k key, tick int64, before, row []int64) {
-	s.change(k, tick, func(x *series) {
-		if x.empty() && before != nil {
-			x.add(tick-1, before)
-		}
-		x.add(tick, row)
-	})
-}
-
-// addTail is like add, for rows from another node; see series.addTail. tick is that node's latest.
-func (s *store) addTail(k key, tick int64, tail []byte, width int) (err error) {
-	if s.retention > retentionMin {
-		s.prunedAt = 0 // a first copy brings many ticks at once, so one prune may not be enough
-	}
-	s.change(k, tick, func(x *series) {
-		err = x.addTail(tail, width)
-	})
-	if x := s.get(k); x != nil && x.empty() {
-		s.remove(k)
-	}
-	return err
-}
-
-func (s *store) change(k key, tick int64, addRows func(*series)) {
 	if s.bytes > s.bytesMax-headroomBytes && s.prunedAt != tick {
 		s.prunedAt = tick
 		s.prune(tick)
@@ -78,7 +55,10 @@ func (s *store) change(k key, tick int64, addRows func(*series)) {
 	} else {
 		s.bytes -= x.bytes()
 	}
-	addRows(x)
+	if x.empty() && before != nil {
+		x.add(tick-1, before)
+	}
+	x.add(tick, row)
 	s.bytes += x.bytes()
 }
 

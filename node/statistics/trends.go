@@ -76,19 +76,19 @@ func keyOf(ref api.ObjectRef) key {
 }
 
 // totalTrends returns the statistics of the node, or its part of the cluster's. row has the current values.
-func (t *timeline) totalTrends(kind api.ObjectKind, row []int64, r *api.Ranges) api.Trends {
-	all := t.buildTrends(t.totalSeries, totalNames, row, r)
+func (s *Sampler) totalTrends(kind api.ObjectKind, row []int64, r *api.Ranges) api.Trends {
+	all := s.buildTrends(s.totalSeries, totalNames, row, r)
 	if kind == api.ObjectNode { // message metrics are reported for the cluster
 		maps.DeleteFunc(all, func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
 	}
 	return all
 }
 
-// finderFor returns a seriesFinder for an object, which must be called with t.mu held. If includeIdle is set,
+// finderFor returns a seriesFinder for an object, which must be called with s.mu held. If includeIdle is set,
 // the series also covers the periods without changes; see store.extendedSeries.
-func (t *timeline) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
+func (s *Sampler) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
 	return func(from, step int64) *series {
-		st, row := t.storeFor(k, from, step, idleRow)
+		st, row := s.storeFor(k, from, step, idleRow)
 		if !includeIdle {
 			return st.get(k)
 		}
@@ -115,14 +115,14 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 }
 
 // buildTrends combines an object's current values with its history.
-func (t *timeline) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (s *Sampler) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	all := api.Trends{}
 	for i, name := range names {
 		trend := api.Trend{Now: row[i]}
-		if x := find(t.tick-1, 1); x != nil {
-			trend.Rate = latestRate(x, t.tick, i)
+		if x := find(s.tick-1, 1); x != nil {
+			trend.Rate = latestRate(x, s.tick, i)
 		}
 		if want := r.Of(name); want.Step > 0 {
 			until, step, n := ticksOf(r, want)
@@ -158,10 +158,10 @@ func firstTickOf(r *api.Ranges) (first int64, wantsPast bool) {
 
 // totalSeries returns the finest series of node totals that reaches back to tick, or else the finest of those
 // that reach back furthest.
-func (t *timeline) totalSeries(tick, _ int64) *series {
-	best := &t.totals[0]
-	for i := range t.totals {
-		x := &t.totals[i]
+func (s *Sampler) totalSeries(tick, _ int64) *series {
+	best := &s.totals[0]
+	for i := range s.totals {
+		x := &s.totals[i]
 		if best.firstTick <= tick {
 			break
 		}

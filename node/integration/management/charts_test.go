@@ -9,7 +9,6 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stream/wire"
-	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/mq"
@@ -34,66 +33,26 @@ func knownSamples(r *nodetest.Node, ref api.ObjectRef, metric string, step int64
 	return all
 }
 
-// No chart is requested before a failure, and each check asks a node that has served none.
-func TestChartsKeepHistoryWhenNodesFail(t *testing.T) {
-	longtest.Require(t, "runs three nodes for minutes of simulated time")
+func TestChartsHaveAGapOnlyWhereALostNodeCounted(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		net, nodes := nodetest.StartOnOwnHosts(t, 3)
-		ch, lengths := nodes[2].Channel(), map[api.ObjectRef]int64{}
-		for i := range 3 {
-			name := fmt.Sprint("idle", i)
-			nodetest.Declare(t, ch, name)
-			for range i + 1 {
-				nodetest.Publish(t, ch, name, "x")
-			}
-			lengths[api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(nodes[2].Broker.View().Queue("/", name).ID)}] = int64(i + 1)
-		}
-		cluster, vhost := api.ObjectRef{Kind: api.ObjectCluster}, api.ObjectRef{Kind: api.ObjectVHost, VHost: "/"}
-		lengths[cluster], lengths[vhost] = 6, 6
-		time.Sleep(15 * time.Second) // for the leaders to spread
+		_, nodes := nodetest.StartOnOwnHosts(t, 3)
+		nodetest.DeclareFilledQueue(t, nodes[0].Channel(), "idle", nil, 2, 0)
+		time.Sleep(30 * time.Second)
+		nodes[2].Kill()
+		time.Sleep(10 * time.Second)
 		from := time.Now()
-		for range 130 {
-			if err := ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{}); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Second)
-		}
-		to, lost := time.Now().Add(-api.TickSeconds*time.Second), api.ObjectRef{Kind: api.ObjectNode, Name: nodes[2].Cluster.ID()}
-		check := func(n *nodetest.Node) {
-			t.Helper()
-			for _, step := range []int64{5, 60} {
-				wantAll := func(ref api.ObjectRef, metric string, want int64) {
-					t.Helper()
-					if got := knownSamples(n, ref, metric, step, from.Add(time.Second), to); len(got) == 0 || slices.Min(got) != want || slices.Max(got) != want {
-						t.Errorf("%s: %s of %+v every %d s = %v, want %d", n.Config.Name, metric, ref, step, got, want)
-					}
-				}
-				for ref, want := range lengths {
-					wantAll(ref, "messages_ready", want)
-				}
-				wantAll(cluster, "publish", step)
-				wantAll(vhost, "publish", step)
-				wantAll(api.ObjectRef{Kind: api.ObjectExchange, VHost: "/", Name: "amq.fanout"}, "publish_in", step)
-				wantAll(lost, "sockets_used", 1)
-			}
-		}
-		restart := func(i int) {
-			cfg := *nodes[i].Config
-			cfg.Network = net.Host(i + 1)
-			nodes[i] = nodetest.Start(t, cfg).AwaitReady()
-			time.Sleep(3 * time.Second)
+		time.Sleep(20 * time.Second)
+
+		cluster := api.ObjectRef{Kind: api.ObjectCluster}
+		if got := knownSamples(nodes[0], cluster, "messages_ready", 5, from, time.Now()); len(got) == 0 || slices.Min(got) != 2 {
+			t.Errorf("since the failure, the cluster has had %v messages, want 2", got)
 		}
 
-		nodes[2].Kill()
-		check(nodes[0])
-		restart(2)
-		for i := range 2 { // afterwards no process remains that took a sample
-			nodes[i].Kill()
-			restart(i)
+		ranges := api.Ranges{Until: time.Now().Unix() - 1, Lengths: api.Range{Age: 60, Step: 5}, Idle: true}
+		trend := nodes[0].History.Trends(t.Context(), []api.ObjectRef{cluster}, ranges)[0]["messages_ready"]
+		if gap := trend.Doubt.At(8); gap != api.NodeDown {
+			t.Errorf("the time before the failure has the gap %v: %+v", gap, trend)
 		}
-		nodes[0].Kill()
-		nodes[2].Kill()
-		check(nodes[1])
 	})
 }
 
