@@ -7,7 +7,6 @@ import (
 
 	"warren/cluster/identity"
 	"warren/fsm/meta"
-	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/role"
 	"warren/mq"
@@ -29,7 +28,6 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		Disk:           n.diskMeter.Measure,
 		Serving:        n.serving.Load,
 		Usage:          n.usageOf,
-		Trends:         n.trends,
 		Examine:        n.examine,
 		Log:            n.slog,
 	})
@@ -46,11 +44,6 @@ func (n *Node) usageOf(vhost, name string) history.Usage {
 		Accepted: stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
 		IsKnown:  stats.IsLeader,
 	}
-}
-
-// trends implements history.Config.Trends. The statistics are built after the history.
-func (n *Node) trends(ctx context.Context, objects []api.ObjectRef, r api.Ranges) []api.Trends {
-	return n.history.Trends(ctx, objects, r)
 }
 
 // examine diagnoses the cluster as an administrator would.

@@ -27,8 +27,8 @@ type Loss struct {
 	BeginMs      int64
 	IsRecurring  bool // the object had been losing messages before
 	ByExpiry     bool // the queue was unused for its x-expires period
-	// Key is that of a lost route, and may be a misspelling of ProbableKey. Both are empty unless the operator may see them.
-	Key, ProbableKey string
+	// Key is that of a lost route. It is empty unless the operator may see it.
+	Key string
 }
 
 // lossTexts has the reasons for which queues go on losing messages. A purge or a deletion by a client is over at once.
@@ -98,10 +98,7 @@ func unroutableFinding(x Loss, v Values) Finding {
 		advice = adviceNoSuchQueue
 	}
 
-	switch {
-	case x.ProbableKey != "":
-		text, v["key"], v["probable_key"] = textMisspeltKey, x.Key, x.ProbableKey
-	case x.Key != "":
+	if x.Key != "" {
 		text, v["key"] = textUnroutableKey, x.Key
 	}
 	return exchangeFinding(x.Name, kind, x.Level, text, v).withAdvice(advice, ctlCommand("timeline", "-p", x.VHost))

@@ -63,7 +63,7 @@ func (d *Doctor) recall(v role.View, vhost string) Past {
 	// As in the timeline, only a vhost's administrators see the keys of messages.
 	for i, x := range p.Losses {
 		if !v.Visibility.Administers(x.VHost) {
-			p.Losses[i].Key, p.Losses[i].ProbableKey = "", ""
+			p.Losses[i].Key = ""
 		}
 	}
 	return p

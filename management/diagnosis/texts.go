@@ -252,7 +252,6 @@ const (
 	adviceExpired           = "If that is not intended, add consumers, or give the queue a dead-letter exchange. Messages expire by the expiration that their publisher sets, or by the message-ttl of the queue if it has one. This command counts its removed messages:"
 	adviceLimitLosses       = "If that is not intended, add consumers, raise the limit, or give the queue a dead-letter exchange. This command counts its removed messages:"
 	textUnroutableKey       = "Exchange {exchange} could not route {n} recent {n|message|messages}, among them one with the routing key {key}."
-	textMisspeltKey         = "Exchange {exchange} could not route {n} recent {n|message|messages}. The routing key {key} probably means {probable_key}."
 	textQueueExpired        = "Queue {queue} was unused for its x-expires period, and was deleted with {n} {n|message|messages}."
 	adviceQueueExpired      = "If that is not intended, keep a consumer connected, or raise x-expires. This command shows when its consumers left:"
 	textDelayedLost         = "The delayed exchange {exchange} has recently given up {n} due {n|message|messages} that reached no queue."

@@ -133,11 +133,9 @@ type Event struct {
 
 // Verdict is why a loss of messages is an incident. An older version gives its losses a level by other rules, and no Verdict.
 type Verdict struct {
-	IsHarmful  bool `json:"harmful,omitempty"`
-	HasStopped bool `json:"stopped,omitempty"` // the exchange used to route everything, and now routes nothing
-	// Key is that of an unroutable message which was meant for a queue. It may be a misspelling of ProbableKey.
-	Key         string `json:"key,omitempty"`
-	ProbableKey string `json:"probable_key,omitempty"`
+	IsHarmful bool `json:"harmful,omitempty"`
+	// Key is that of an unroutable message which was meant for a queue.
+	Key string `json:"key,omitempty"`
 }
 
 // Downtime is a period in which a node had no process.

@@ -57,7 +57,7 @@ func sizeOf(e *timeline.Event) int {
 	if e.Kind == timeline.ClientError { // its key in eventSet.own
 		n += len(e.Detail)
 	}
-	n += len(e.Verdict.Key) + len(e.Verdict.ProbableKey)
+	n += len(e.Verdict.Key)
 	if e.Phrase != nil {
 		n += phraseBytes + 3*len(e.Phrase.Text)
 	}

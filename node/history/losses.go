@@ -127,13 +127,6 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 	return strings.Join(settings, ", ")
 }
 
-func describeKey(v timeline.Verdict) string {
-	if v.ProbableKey == "" {
-		return keyDetail + v.Key
-	}
-	return keyDetail + v.Key + ", probably meant: " + v.ProbableKey
-}
-
 // settingsBehind returns the arguments of a queue that can cause a loss.
 func settingsBehind(reason string) []string {
 	switch reason {

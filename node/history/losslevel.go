@@ -32,9 +32,7 @@ type lossJudge struct {
 	earlier        map[timeline.Subject][]*timeline.Event // see eventsAbout
 	ended          []*timeline.Event                      // the queues that have ended since the last flush
 
-	bindingsMax     int // for one exchange
-	trafficReads    int
-	trafficDeadline time.Time
+	bindingsMax int // for one exchange
 }
 
 func (r *Recorder) newLossJudge(batches []*loss.Batch) *lossJudge {
@@ -72,7 +70,7 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 	switch {
 	case b.IsOthers():
 	case isUnroutable:
-		e.Verdict = j.findLostRoute(e, b, run)
+		e.Verdict = j.findLostRoute(b)
 	default:
 		e.Verdict.IsHarmful = j.isHarmful(b, run)
 	}
@@ -86,7 +84,7 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 		j.Misrouted.Add(b.Count)
 	}
 	if e.Verdict.Key != "" {
-		e.Detail = describeKey(e.Verdict)
+		e.Detail = keyDetail + e.Verdict.Key
 	}
 }
 

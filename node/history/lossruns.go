@@ -25,11 +25,7 @@ const (
 // lossRun is what the events do not tell of an object that keeps losing messages for one reason.
 type lossRun struct {
 	timeline.Subject
-	beginMs, lastMs, harmMs int64 // of the first loss, the latest, and the latest harmful one
-
-	// Of an exchange: the latest result of lossJudge.hasStopped, and its time.
-	hasStopped bool
-	checkedMs  int64
+	lastMs, harmMs int64 // of the latest loss, and of the latest harmful one
 
 	// failures and successes are those of the last complete comparison. The next one has the other two fields.
 	failures, successes     uint64
@@ -64,7 +60,7 @@ func (runs *lossRuns) add(e *timeline.Event) *lossRun {
 
 	run := runs.bySubject[e.Subject]
 	if run == nil {
-		run = &lossRun{Subject: e.Subject, beginMs: e.BeginMs, level: diagnosis.Notice}
+		run = &lossRun{Subject: e.Subject, level: diagnosis.Notice}
 		runs.bySubject[e.Subject] = run
 	}
 	run.lastMs = e.EndMs

@@ -1,11 +1,12 @@
 package history
 
 import (
-	"bytes"
 	"slices"
+	"strings"
 
 	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/management/timeline"
 )
@@ -15,13 +16,13 @@ const (
 	examinedMax         = 1000 // bindings
 	examinedPerFlushMax = 50_000
 	keysMax             = 200
-	comparisonsMax      = 20_000 // of a key with a word or a pattern
+	comparisonsMax      = 20_000 // of a key with a pattern
 	exchangesMax        = 8      // that are bound to each other
 )
 
-// findLostRoute returns why an exchange's unroutable messages were meant for a queue, if they were. Its evidence is the
-// same on every node.
-func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun) timeline.Verdict {
+// findLostRoute reports whether an exchange's unroutable messages were meant for a queue: they name one that is missing,
+// or a removed binding would have matched them. That evidence is the same on every node.
+func (j *lossJudge) findLostRoute(b *loss.Batch) timeline.Verdict {
 	x := j.view.Exchange(b.VHost, b.Name)
 	if isDelayed(x) { // it has confirmed the messages, so no publisher can know
 		return timeline.Verdict{IsHarmful: true}
@@ -38,16 +39,11 @@ func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun
 	}
 
 	start := j.routesOf(x, map[string]*routes{})
-	affordable := comparisonsMax / max(1, len(start.bound.words)+len(start.bound.patterns))
-	for _, key := range keys[:min(len(keys), max(1, affordable))] {
-		verdict := start.judge(key, map[*routes]bool{start: true})
-		if verdict.IsHarmful {
-			return verdict
+	affordable := max(1, comparisonsMax/max(1, start.patterns))
+	for _, key := range keys[:min(len(keys), affordable)] {
+		if start.hasLost(key, map[*routes]bool{start: true}) {
+			return timeline.Verdict{IsHarmful: true, Key: key}
 		}
-	}
-
-	if j.hasStopped(e, run, start.queues) {
-		return timeline.Verdict{IsHarmful: true, HasStopped: true, Key: keys[0]}
 	}
 	return timeline.Verdict{}
 }
@@ -56,7 +52,7 @@ func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun
 func (j *lossJudge) keysOf(b *loss.Batch) (keys []string) {
 	isListed := map[string]bool{}
 	for m := range loss.ReadRecords(b.Records) {
-		if isListed[string(m.RoutingKey)] || j.isLateReply(b, m) {
+		if isListed[string(m.RoutingKey)] || b.Name == "" && j.isLateReply(b.VHost, m) {
 			continue
 		}
 
@@ -69,16 +65,14 @@ func (j *lossJudge) keysOf(b *loss.Batch) (keys []string) {
 	return keys
 }
 
-// isLateReply reports whether an unroutable message was meant for a requester that has left. Its address is then a
-// generated name, which no developer can have misspelt, or a temporary queue that has ended.
-func (j *lossJudge) isLateReply(b *loss.Batch, m loss.Record) bool {
-	if b.Name != "" {
-		return bytes.HasSuffix(m.Exchange, []byte(".pidbox")) && looksGenerated(string(m.RoutingKey)) // Celery's remote control
-	}
+// isLateReply reports whether a message for a missing queue was meant for a requester that has left. Its address is then a
+// generated name, or a temporary queue that has ended.
+func (j *lossJudge) isLateReply(vhost string, m loss.Record) bool {
+	queue := string(m.RoutingKey)
 	if len(m.CorrelationID) == 0 {
-		return ownQueuePattern.Match(m.RoutingKey)
+		return brokersNamePattern.MatchString(queue)
 	}
-	return looksGenerated(string(m.RoutingKey)) || j.wasTemporary(b.VHost, string(m.RoutingKey))
+	return looksGenerated(queue) || j.wasTemporary(vhost, queue)
 }
 
 func (j *lossJudge) wasTemporary(vhost, queue string) bool {
@@ -93,11 +87,12 @@ func (j *lossJudge) wasTemporary(vhost, queue string) bool {
 	})
 }
 
-// routes has the present and the removed bindings of an exchange.
+// routes has the removed bindings of an exchange, and its present ones to other exchanges.
 type routes struct {
-	bound, lost *bindingKeys
-	onward      map[*routes]*bindingKeys // the bindings to other exchanges
-	queues      []*meta.Queue            // some of the lasting ones that are bound
+	lost     *bindingKeys
+	onward   map[*routes]*bindingKeys
+	isBound  bool
+	patterns int // among both
 }
 
 // routesOf reads the bindings of an exchange, and of those behind it. known has the exchanges that were read.
@@ -108,16 +103,14 @@ func (j *lossJudge) routesOf(x *meta.Exchange, known map[string]*routes) *routes
 	if r := known[x.Name]; r != nil || len(known) == exchangesMax {
 		return r
 	}
-	r := &routes{bound: newBindingKeys(x), lost: j.lostKeysOf(x), onward: map[*routes]*bindingKeys{}}
-	known[x.Name] = r
+	r := &routes{lost: j.lostKeysOf(x), onward: map[*routes]*bindingKeys{}}
+	known[x.Name], r.patterns = r, len(r.lost.patterns)
 
 	remaining := j.bindingsMax
 	for b := range j.view.BindingsFrom(x.VHost, x.Name) {
-		r.bound.add(b.Key)
+		r.isBound = true
 		if b.ToExchange {
 			r.addOnward(j.routesOf(j.view.Exchange(x.VHost, b.Destination), known), x, b.Key)
-		} else if len(r.queues) < watchedQueuesMax && isLasting(j.view, b) {
-			r.queues = append(r.queues, j.view.Queue(x.VHost, b.Destination))
 		}
 
 		if remaining--; remaining == 0 {
@@ -136,17 +129,15 @@ func (r *routes) addOnward(next *routes, x *meta.Exchange, key string) {
 		r.onward[next] = newBindingKeys(x)
 	}
 	r.onward[next].add(key)
+	r.patterns++
 }
 
-// judge looks for a removed binding that matches a key, and for a present one that nearly does.
-func (r *routes) judge(key string, visited map[*routes]bool) timeline.Verdict {
+// hasLost reports whether a removed binding matches a key, here or in an exchange that the key leads to.
+func (r *routes) hasLost(key string, visited map[*routes]bool) bool {
 	// A key does not tell which binding of a headers exchange, for example, would have matched.
-	isDecidable := r.lost.routesByKey() || r.lost.exchangeType == "fanout" || len(r.bound.keys) == 0
+	isDecidable := r.lost.routesByKey() || r.lost.exchangeType == "fanout" || !r.isBound
 	if isDecidable && r.lost.mayMatch(key) {
-		return timeline.Verdict{IsHarmful: true, Key: key}
-	}
-	if probable := r.bound.correct(key); probable != "" {
-		return timeline.Verdict{IsHarmful: true, Key: key, ProbableKey: probable}
+		return true
 	}
 
 	for next, keys := range r.onward {
@@ -155,11 +146,41 @@ func (r *routes) judge(key string, visited map[*routes]bool) timeline.Verdict {
 		}
 
 		visited[next] = true
-		if verdict := next.judge(key, visited); verdict.IsHarmful {
-			return verdict
+		if next.hasLost(key, visited) {
+			return true
 		}
 	}
-	return timeline.Verdict{}
+	return false
+}
+
+// bindingKeys compares routing keys with the keys of some bindings of one exchange.
+type bindingKeys struct {
+	exchangeType string
+	keys         map[string]bool
+	patterns     []*exchange.Pattern
+}
+
+func newBindingKeys(x *meta.Exchange) *bindingKeys {
+	return &bindingKeys{exchangeType: x.Type, keys: map[string]bool{}}
+}
+
+func (k *bindingKeys) routesByKey() bool {
+	return k.exchangeType == "direct" || k.exchangeType == "topic"
+}
+
+func (k *bindingKeys) add(key string) {
+	if !k.keys[key] && k.exchangeType == "topic" && strings.ContainsAny(key, "*#") {
+		k.patterns = append(k.patterns, exchange.NewPattern(key))
+	}
+	k.keys[key] = true
+}
+
+// mayMatch reports whether one of the bindings matches a key, or could if the exchange does not route by keys.
+func (k *bindingKeys) mayMatch(key string) bool {
+	if !k.routesByKey() {
+		return len(k.keys) > 0
+	}
+	return k.keys[key] || slices.ContainsFunc(k.patterns, func(p *exchange.Pattern) bool { return p.Matches([]byte(key)) })
 }
 
 func isDelayed(x *meta.Exchange) bool { return x != nil && x.Type == arguments.DelayedExchange }

@@ -87,7 +87,7 @@ func (r *Recorder) recentLosses() (losses []diagnosis.Loss) {
 
 		// Of several keys, the finding always shows the same.
 		if isHarmful && (sum.Level == diagnosis.Notice || e.Verdict.Key < sum.Key) {
-			sum.Level, sum.Key, sum.ProbableKey = diagnosis.Warning, e.Verdict.Key, e.Verdict.ProbableKey
+			sum.Level, sum.Key = diagnosis.Warning, e.Verdict.Key
 		}
 		sum.Messages += e.Count
 		sums[key] = sum

@@ -25,7 +25,6 @@ import (
 	"warren/cluster/await"
 	"warren/fsm/meta"
 	"warren/internal/wallclock"
-	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/node/disk"
@@ -60,9 +59,7 @@ type Config struct {
 	Examine func(context.Context) (diagnosis.Report, error)
 	// Usage tells what the consumers of a queue have done.
 	Usage func(vhost, queue string) Usage
-	// Trends returns the statistics of the whole cluster, with one entry for each object.
-	Trends func(context.Context, []api.ObjectRef, api.Ranges) []api.Trends
-	Log    *slog.Logger
+	Log   *slog.Logger
 }
 
 // Recorder is the history of one node. It is safe for concurrent use.

@@ -19,39 +19,23 @@ func declareRoute(t *testing.T, ch *amqp091.Channel, name, exchangeType, key str
 	nodetest.MustSucceed(t, ch.QueueBind(name, key, name, false, nil))
 }
 
-func TestMisspeltKeyIsAnIncidentThatNamesTheProbableKey(t *testing.T) {
+func TestLostRouteNamesItsKeyOnlyToAdministrators(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		declareRoute(t, ch, "shop", "topic", "*.created", nil)
-		publishFor(t, ch, 3, "shop", "page.viewed", "user.created", "order.craeted")
+		nodetest.PassTime(t, 3*time.Second)
+		nodetest.MustSucceed(t, ch.QueueUnbind("shop", "*.created", "shop", nil))
+
+		publishFor(t, ch, 3, "shop", "page.viewed", "order.created")
 		wantLevel(n, diagnosis.Unroutable, "shop", diagnosis.Warning)
-		expectEvent(t, n, "order.craeted, probably meant: order.created")
-		if _, body := findingsOf(t, n, "guest"); !strings.Contains(body, "order.craeted probably means order.created") {
-			t.Errorf("the finding lacks the keys: %s", body)
+		expectEvent(t, n, "order.created")
+		if _, body := findingsOf(t, n, "guest"); !strings.Contains(body, "order.created") {
+			t.Errorf("the finding lacks the key: %s", body)
 		}
 
 		addOperator(t, n, "app", "management", ".*")
-		if _, body := findingsOf(t, n, "app"); strings.Contains(body, "craeted") || !strings.Contains(body, "could not route") {
+		if _, body := findingsOf(t, n, "app"); strings.Contains(body, "order.created") || !strings.Contains(body, "could not route") {
 			t.Errorf("a user who is no administrator got %s", body)
 		}
-	})
-}
-
-func TestPublisherThatChangesItsKeyAndItsNodeIsAnIncident(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		one, two := nodetest.StartTwoVoters(t, nodetest.SingleNodeConfig(t, "one"))
-		before, after := one.Channel(), two.Channel()
-		declareRoute(t, before, "shop", "direct", "paid", nil)
-		publishFor(t, before, 1, "shop", "test")
-		publishFor(t, before, 40, "shop", "paid")
-
-		publishFor(t, after, 55, "shop", "settled")
-		wantLevel(one, diagnosis.Unroutable, "shop", diagnosis.Warning)
-		publishFor(t, after, 330, "shop", "settled")
-		publishFor(t, before, 70, "shop", "settled")
-		wantLevel(two, diagnosis.Unroutable, "shop", diagnosis.Warning)
-
-		publishFor(t, after, 90, "shop", "settled", "paid")
-		wantLevel(one, diagnosis.Unroutable, "shop", diagnosis.Notice)
 	})
 }
 

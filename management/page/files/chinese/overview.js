@@ -160,7 +160,6 @@ export default {
 	'The disk of {node} is slow: a write takes {milliseconds} ms.': '{node} 的磁盘很慢：一次写入需要 {milliseconds} 毫秒。',
 	'Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits.': '发布确认需要等待这些写入。请检查磁盘上是否有其他负载、IOPS 限制，或突发额度是否已耗尽。',
 	'Exchange {exchange} could not route {n} recent {n|message|messages}, among them one with the routing key {key}.': '交换机 {exchange} 最近有 {n} 条消息无法路由，其中一条的路由键是 {key}。',
-	'Exchange {exchange} could not route {n} recent {n|message|messages}. The routing key {key} probably means {probable_key}.': '交换机 {exchange} 最近有 {n} 条消息无法路由。路由键 {key} 可能应为 {probable_key}。',
 	'Queue {queue} was unused for its x-expires period, and was deleted with {n} {n|message|messages}.': '队列 {queue} 在其 x-expires 期限内未被使用，已连同 {n} 条消息一起被删除。',
 	'If that is not intended, keep a consumer connected, or raise x-expires. This command shows when its consumers left:': '如果这不是预期行为，请保持消费者连接，或增大 x-expires。此命令显示其消费者离开的时间：',
 	'Exchange {exchange} could not route {n} recent {n|message|messages}.': '交换机 {exchange} 最近有 {n} 条消息无法路由。',
