@@ -2,12 +2,13 @@
 package textfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"os"
-	"unicode/utf16"
+	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Read reads a whole file. It fails if the file is larger than bytesMax.
@@ -22,34 +23,21 @@ func Read(path string, bytesMax int64) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// Decode returns the content of a text file as UTF-8. It removes a byte order mark, and converts UTF-16,
-// which Windows tools write.
+// Text returns the content of a text file. It removes a byte order mark, and converts the UTF-16 that Windows tools write.
+// Other bytes stay as they are.
+func Text(b []byte) string {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // neither transformer fails
+	return string(text)
+}
+
+// Decode is like Text, but fails unless the result is UTF-8. A NUL is taken for UTF-16 without a byte order mark.
 func Decode(b []byte) (string, error) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(b, []byte("\xff\xfe")):
-		order, b = binary.LittleEndian, b[2:]
-	case bytes.HasPrefix(b, []byte("\xfe\xff")):
-		order, b = binary.BigEndian, b[2:]
-	case len(b) > 1 && b[0] != 0 && b[1] == 0:
-		order = binary.LittleEndian
-	case len(b) > 1 && b[0] == 0:
-		order = binary.BigEndian
-	}
-	if order != nil {
-		units := make([]uint16, len(b)/2)
-		for i := range units {
-			units[i] = order.Uint16(b[2*i:])
+	text, number := Text(b), 0
+	for line := range strings.Lines(text) {
+		number++
+		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
+			return "", fmt.Errorf("line %d has characters of another encoding than UTF-8: save the file as UTF-8", number)
 		}
-		b = []byte(string(utf16.Decode(units)))
 	}
-	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf"))
-	for pos := 0; pos < len(b); {
-		r, size := utf8.DecodeRune(b[pos:])
-		if r == utf8.RuneError && size < 2 {
-			return "", fmt.Errorf("line %d has characters of another encoding than UTF-8: save the file as UTF-8", 1+bytes.Count(b[:pos], []byte("\n")))
-		}
-		pos += size
-	}
-	return string(b), nil
+	return text, nil
 }

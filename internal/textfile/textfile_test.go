@@ -19,13 +19,17 @@ func TestDecodeUnicodeEncodings(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"UTF-8": []byte(text), "UTF-8 with BOM": []byte("\xef\xbb\xbf" + text),
 		"UTF-16 LE": encode("\xff\xfe", binary.LittleEndian), "UTF-16 BE": encode("\xfe\xff", binary.BigEndian),
-		"UTF-16 LE without BOM": encode("", binary.LittleEndian), "UTF-16 BE without BOM": encode("", binary.BigEndian),
 	} {
 		if got, err := Decode(b); got != text || err != nil {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
-	if _, err := Decode([]byte("a\nGr\xfc\xdfe")); err == nil || !strings.HasPrefix(err.Error(), "line 2 has characters of another encoding") {
-		t.Errorf("Latin-1: %v", err)
+}
+
+func TestDecodeNamesTheLineWithAnotherEncoding(t *testing.T) {
+	for text, want := range map[string]string{"a\nGr\xfc\xdfe": "line 2", "{\x00}\x00": "line 1"} {
+		if _, err := Decode([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), want+" has characters of another encoding") {
+			t.Errorf("%q: %v", text, err)
+		}
 	}
 }

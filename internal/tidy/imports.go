@@ -87,7 +87,7 @@ var thirdPartyModules = map[string][]string{
 	"golang.org/x/sys":                       {"internal/elapsed", "internal/socket", "storage/vfs", "cluster/port", "node", "cmd/warren/service", "cmd/warren/container", "cmd/warren/pipe", "cmd/warren/up", "test/install/manual", "test/harness/nemesis", "test/harness/netns", "test/bench/scale"},
 	"golang.org/x/sync":                      {"management", "broker/standby"},
 	"golang.org/x/term":                      {"cmd"},
-	"golang.org/x/text":                      {"auth"},
+	"golang.org/x/text":                      {"auth", "internal/textfile"},
 	"golang.org/x/tools":                     {"internal/tidy"},
 }
 

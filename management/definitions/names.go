@@ -11,8 +11,7 @@ type Names struct{ Defined, Users, VHosts []string }
 
 // NamesOf collects the distinct names in a file. It skips the parts that Read would reject.
 func NamesOf(file []byte) (n Names) {
-	text, _ := textfile.Decode(file)
-	root, _ := readJSON(text)
+	root, _ := readJSON(textfile.Text(file))
 	sections, _ := root.v.(map[string]jsonValue)
 	for section, content := range sections {
 		list, _ := content.v.([]jsonValue)

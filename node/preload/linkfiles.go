@@ -55,8 +55,7 @@ func (f File) linkFiles() (all []dial.File) {
 			Value            json.RawMessage
 		}
 	}
-	text, _ := textfile.Decode(f.Content)
-	_ = json.Unmarshal([]byte(text), &parsed)
+	_ = json.Unmarshal([]byte(textfile.Text(f.Content)), &parsed)
 	for _, p := range parsed.Parameters {
 		if !definitions.IsLink(p.Component) {
 			continue

@@ -129,15 +129,11 @@ func readFile(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read configuration: %w", err)
 	}
-	text, err := textfile.Decode(b)
-	if err != nil {
-		text = string(b) // another encoding, most likely in comments: use the bytes unchanged
-	}
-	return normalizeLineEnds(text), nil
+	return normalizeLineEnds(textfile.Text(b)), nil
 }
 
 func normalizeLineEnds(text string) string {
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 }
 
 // readDottedFiles reads files of dotted keys. The image's line that allows remote logins for guest is returned
