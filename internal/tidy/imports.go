@@ -79,7 +79,7 @@ var thirdPartyModules = map[string][]string{
 	"github.com/go-ldap/ldap":                {"auth/ldap"},
 	"github.com/go-jose/go-jose":             {"auth/oauth"},
 	"github.com/gobwas/ws":                   {"frontend/websocket"},
-	"github.com/klauspost/compress":          {"mq/chunk/convert"},
+	"github.com/klauspost/compress":          {"mq/chunk/convert", "management"},
 	"github.com/pierrec/lz4":                 {"mq/chunk/convert"},
 	"github.com/pires/go-proxyproto":         {"node/listener"},
 	"golang.org/x/oauth2":                    {"auth/oauth"},

@@ -2,8 +2,8 @@ package amqp10
 
 import (
 	"encoding/hex"
-	"fmt"
 	"strings"
+	"uuid"
 )
 
 const (
@@ -12,17 +12,16 @@ const (
 	exchangePrefix = "/exchanges/"
 )
 
-func formatUUID(b []byte) string {
-	return fmt.Sprintf("%s%x-%x-%x-%x-%x", uuidPrefix, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
+func formatUUID(b []byte) string { return uuidPrefix + uuid.UUID(b).String() }
 
-func parseUUID(urn string) (uuid []byte, ok bool) {
-	s, ok := strings.CutPrefix(urn, uuidPrefix)
-	if !ok || len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
+// parseUUID accepts only the form of formatUUID. Any other identifier stays a string.
+func parseUUID(urn string) (b []byte, ok bool) {
+	if !strings.HasPrefix(urn, uuidPrefix) {
 		return nil, false
 	}
-	uuid, err := hex.DecodeString(s[:8] + s[9:13] + s[14:18] + s[19:23] + s[24:])
-	return uuid, err == nil
+
+	id, err := uuid.Parse(urn)
+	return id[:], err == nil
 }
 
 // appendEscaped appends a name to an address, percent-encoded (RFC 3986).

@@ -3,10 +3,9 @@ package jsonline
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"strconv"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -39,32 +38,15 @@ func (v value) isString() bool         { return v.startsWith('"') }
 
 // items returns the elements of an array, or the alternating names and values of an object.
 func (v value) items() (items []value) {
-	add := func(text []byte) {
-		if text = bytes.Trim(text, space); len(text) > 0 {
-			items = append(items, text)
+	d := jsontext.NewDecoder(bytes.NewBuffer(v), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	_, err := d.ReadToken()
+	for err == nil && d.PeekKind() != '}' && d.PeekKind() != ']' {
+		var item jsontext.Value
+		if item, err = d.ReadValue(); err == nil { // v is valid
+			end := int(d.InputOffset())
+			items = append(items, v[end-len(item):end])
 		}
 	}
-	start, depth := 1, 0
-	for i := 1; i < len(v)-1; i++ {
-		switch v[i] {
-		case '"':
-			for i++; v[i] != '"'; i++ {
-				if v[i] == '\\' {
-					i++
-				}
-			}
-		case '{', '[':
-			depth++
-		case '}', ']':
-			depth--
-		case ',', ':':
-			if depth == 0 {
-				add(v[start:i])
-				start = i + 1
-			}
-		}
-	}
-	add(v[start : len(v)-1])
 	return items
 }
 
@@ -93,35 +75,12 @@ func (v value) text() ([]byte, error) {
 	if bytes.IndexByte(v, '\\') < 0 {
 		return v[1 : len(v)-1], nil
 	}
-	if v.hasLoneSurrogate() {
+
+	text, err := jsontext.AppendUnquote(nil, v)
+	if err != nil { // the only fault that parseJSON lets through
 		return nil, errors.New("has half of a Unicode surrogate pair")
 	}
-	var s string
-	err := json.Unmarshal(v, &s)
-	return []byte(s), err
-}
-
-func (v value) hasLoneSurrogate() bool {
-	const escapeBytes = len(`\u0000`)
-	escapeAt := func(i int) rune { // 0 if there is no Unicode escape at i
-		if !bytes.HasPrefix(v[i:], []byte(`\u`)) {
-			return 0
-		}
-		n, _ := strconv.ParseUint(string(v[i+2:i+escapeBytes]), 16, 16) // v is valid
-		return rune(n)
-	}
-	for i := 0; i < len(v); i++ {
-		if v[i] != '\\' {
-			continue
-		}
-		if r := escapeAt(i); utf16.IsSurrogate(r) {
-			if i += escapeBytes; utf16.DecodeRune(r, escapeAt(i)) == utf8.RuneError {
-				return true
-			}
-		}
-		i++
-	}
-	return false
+	return text, nil
 }
 
 // unquoted returns the text of a number, which may be in quotes.
@@ -142,21 +101,6 @@ func appendName(dst []byte, name string) []byte {
 
 // appendString appends valid UTF-8 as a string.
 func appendString[T string | []byte](dst []byte, s T) []byte {
-	const hex = "0123456789abcdef"
-	dst = append(dst, '"')
-	for i := range len(s) {
-		switch c := s[i]; {
-		case c == '"' || c == '\\':
-			dst = append(dst, '\\', c)
-		case c == '\n':
-			dst = append(dst, `\n`...)
-		case c == '\t':
-			dst = append(dst, `\t`...)
-		case c < ' ':
-			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
-		default:
-			dst = append(dst, c)
-		}
-	}
-	return append(dst, '"')
+	dst, _ = jsontext.AppendQuote(dst, s)
+	return dst
 }
