@@ -2,8 +2,7 @@ package frontend
 
 import (
 	"cmp"
-
-	"warren/internal/sortby"
+	"slices"
 )
 
 // ActiveConnection is a snapshot of a connection that has published messages or has consumers.
@@ -35,6 +34,6 @@ func (s *Server) ActiveConnections(vhost string) (all []ActiveConnection) {
 			all = append(all, a)
 		}
 	}
-	sortby.Func(all, func(a, b ActiveConnection) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b ActiveConnection) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -132,7 +131,7 @@ func (s *Server) Connections() (all []ConnectionInfo) {
 		_, info.BytesPending = c.client.Buffers()
 		all = append(all, info)
 	}
-	sortby.Func(all, func(a, b ConnectionInfo) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b ConnectionInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
@@ -154,7 +153,7 @@ func (s *Server) Channels() []ChannelInfo { return slices.Collect(s.EachChannel)
 // memory than the channels do.
 func (s *Server) EachChannel(yield func(ChannelInfo) bool) {
 	conns := s.listedConnections()
-	sortby.Func(conns, func(a, b *Conn) int { return cmp.Compare(a.info.ID, b.info.ID) })
+	slices.SortFunc(conns, func(a, b *Conn) int { return cmp.Compare(a.info.ID, b.info.ID) })
 	var state ChannelState
 	for _, c := range conns {
 		connection := c.snapshot()
@@ -181,7 +180,7 @@ func (s *Server) Consumers() (all []ConsumerInfo) {
 		}
 		c.mu.Unlock()
 	}
-	sortby.Func(all, func(a, b ConsumerInfo) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b ConsumerInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 

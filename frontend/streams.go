@@ -2,8 +2,7 @@ package frontend
 
 import (
 	"cmp"
-
-	"warren/internal/sortby"
+	"slices"
 )
 
 // StreamClient is a snapshot of a publisher or a subscription of the stream protocol.
@@ -42,6 +41,6 @@ func (s *Server) StreamClients() (all []StreamClient) {
 			}
 		}
 	}
-	sortby.Func(all, func(a, b StreamClient) int { return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b StreamClient) int { return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.ID, b.ID)) })
 	return all
 }

@@ -9,7 +9,6 @@ import (
 
 	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -107,7 +106,7 @@ func selectNewDefinitions(v *meta.View, st *state, localDefs, remoteDefs []defin
 // the already selected policies, would make a queue or exchange of RabbitMQ discard more messages. The export
 // is therefore safe to interrupt after any policy.
 func selectPolicies(missing []definition, current policy.Set, remoteDefs inventory, localDefs []definition) (selected []definition, notes []string) {
-	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
+	slices.SortStableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
 	remoteTargets, localTargets := targetsOf(remoteDefs.defs), targetsOf(localDefs)
 	for _, d := range missing {
 		p, reason := d.asPolicy(), ""

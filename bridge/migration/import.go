@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/definitions"
 )
 
@@ -159,7 +158,7 @@ func digestUpdateOps(v *meta.View, st *state, prefix string, all map[digest]bool
 		buckets[d[0]%digestBuckets] = append(buckets[d[0]%digestBuckets], d[:])
 	}
 	for i, bucket := range buckets {
-		sortby.Func(bucket, bytes.Compare)
+		slices.SortFunc(bucket, bytes.Compare)
 		p := newParameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(bucket, nil))
 		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(bucket) > 0 || old != nil && old.Value != p.Value {
 			ops = append(ops, meta.ParameterSet{Parameter: p})

@@ -19,7 +19,6 @@ import (
 	"warren/amqp/client"
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -260,7 +259,7 @@ func (r rabbitMQ) vhosts(ctx context.Context) (names []string, _ error) {
 
 func (r rabbitMQ) listQueues(ctx context.Context, options string) ([]remoteQueue, error) {
 	all, err := get[[]remoteQueue](ctx, r, "/api/queues"+queueColumns+options)
-	sortby.Func(all, func(a, b remoteQueue) int { return a.objectKey().compare(b.objectKey()) })
+	slices.SortFunc(all, func(a, b remoteQueue) int { return a.objectKey().compare(b.objectKey()) })
 	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isMigrationObject(q.Name) }), err
 }
 
@@ -382,7 +381,7 @@ func (r rabbitMQ) listedClients(ctx context.Context, scope scope) (_ []api.Migra
 	for i, g := range groups {
 		groups[i].Connections = counts[g]
 	}
-	sortby.Func(groups, func(a, b api.MigrationClient) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+	slices.SortFunc(groups, func(a, b api.MigrationClient) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	return groups, len(all) > 0, err
 }
 

@@ -7,12 +7,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"warren/bridge"
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -162,7 +162,7 @@ func recordsOf(v *meta.View) (all []queueRecord) {
 			all = append(all, r)
 		}
 	}
-	sortby.Func(all, func(a, b queueRecord) int { return a.objectKey().compare(b.objectKey()) })
+	slices.SortFunc(all, func(a, b queueRecord) int { return a.objectKey().compare(b.objectKey()) })
 	return all
 }
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -88,7 +88,7 @@ func (s *Set) Backlogs() (backlogs []Backlog) {
 			backlogs = append(backlogs, b)
 		}
 	}
-	sortby.Func(backlogs, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
+	slices.SortFunc(backlogs, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
 	return backlogs
 }
 

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 
 	"warren/broker/peer"
@@ -9,7 +10,6 @@ import (
 	"warren/broker/route/loss"
 	"warren/broker/shard/handover"
 	"warren/fsm/queue"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -158,7 +158,7 @@ func (l *leader) withdrawInherited(q *leaderQueue, st *queue.Queue) {
 			rejected = append(rejected, h)
 		}
 	}
-	sortby.StableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
+	slices.SortStableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
 	for _, h := range rejected {
 		l.returns.applyRejected(q, h.Seq)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -108,7 +107,7 @@ func (ml *metadataLag) resignIfBehind(index uint64) {
 		connectedPeers := ml.lane.Peers()
 		candidates = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(connectedPeers, id) })
 	}
-	sortby.StableFunc(candidates, func(a, b mq.NodeID) int {
+	slices.SortStableFunc(candidates, func(a, b mq.NodeID) int {
 		return cmp.Compare(ml.knownIndex(b), ml.knownIndex(a))
 	})
 	go ml.transferLeadership(ml.log, candidates) // ends after resignWait

@@ -12,7 +12,6 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -160,7 +159,7 @@ func (c *core) oldestKeptOfStreams(v *meta.View, order trash.Order, bytes int64)
 			portions[i].Age = trash.AgeOfNewestLarge
 		}
 	}
-	sortby.StableFunc(portions, func(a, b trash.Portion) int { return cmp.Compare(a.Age, b.Age) })
+	slices.SortStableFunc(portions, func(a, b trash.Portion) int { return cmp.Compare(a.Age, b.Age) })
 
 	n := 0
 	for ; n < len(portions) && bytes > 0; n++ {

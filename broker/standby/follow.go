@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 )
 
 const (
@@ -115,7 +114,7 @@ func (s *Service) checkEmpty(ctx context.Context, v *meta.View) error {
 	queues = slices.DeleteFunc(queues, func(q *meta.Queue) bool { return q.Role != meta.ClientQueue })
 	stats := s.Survey(ctx, queues)
 	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked }
-	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
+	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
 	e := &DiscardError{Queues: len(queues)}
 	for _, q := range queues {
 		if _, known := stats[q.ID]; !known {

@@ -3,11 +3,11 @@ package standby
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"warren/broker/admin/backup"
 	"warren/fsm/fork"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 )
 
 // History returns the name that a cluster shares with its standbys until one of them is promoted.
@@ -51,7 +51,7 @@ func (s *Service) saveFork(ctx context.Context, st state) error {
 			}
 		}
 	}
-	sortby.StableFunc(f.Ends, func(a, b fork.End) int { return cmp.Compare(a.Queue, b.Queue) })
+	slices.SortStableFunc(f.Ends, func(a, b fork.End) int { return cmp.Compare(a.Queue, b.Queue) })
 	for _, op := range v.SaveFork(f.Encode()) {
 		if _, err := s.Meta.Propose(ctx, op); err != nil { // if it is refused, so is the commit
 			return err

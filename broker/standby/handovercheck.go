@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 )
 
 // transientLoss describes the messages that a handover would delete. It returns "" if there are none. An exclusive
@@ -23,7 +22,7 @@ func (s *Service) transientLoss(ctx context.Context, v *meta.View) string {
 	}
 	stats := s.Survey(ctx, queues)
 	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked }
-	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
+	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
 	var losses []string
 	for _, q := range queues {
 		_, counted := stats[q.ID]

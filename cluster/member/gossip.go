@@ -20,7 +20,6 @@ import (
 
 	"warren/cluster/identity"
 	"warren/cluster/port"
-	"warren/internal/sortby"
 )
 
 const (
@@ -196,7 +195,7 @@ func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	changed := g.changed
 	g.mu.Unlock()
 	members = append(members, g.localMember())
-	sortby.Func(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return members, changed
 }
 

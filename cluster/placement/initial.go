@@ -2,8 +2,6 @@ package placement
 
 import (
 	"slices"
-
-	"warren/internal/sortby"
 )
 
 // Spread assigns groups 1..count to the initial members of a cluster in round-robin order of id. Each group
@@ -44,7 +42,7 @@ func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []strin
 		}
 		g.Replicas = append(g.Replicas, id)
 	}
-	for _, n := range slices.Backward(sortby.Collect(slices.Values(nodes), downFirst)) {
+	for _, n := range slices.Backward(slices.SortedFunc(slices.Values(nodes), downFirst)) {
 		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < size && (!n.Leaving || len(p.eligibleIDs) == 0) {
 			g.Replicas = append(g.Replicas, n.ID)
 		}

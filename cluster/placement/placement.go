@@ -6,8 +6,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"warren/internal/sortby"
 )
 
 // Node is a member of the cluster.
@@ -164,9 +162,9 @@ func newPlan(nodes []Node, groups []Group, rf int) *plan {
 	}
 	slices.Sort(p.eligibleIDs)
 	slices.Sort(p.stayingIDs)
-	sortby.Func(p.leavingNodes, downFirst)
+	slices.SortFunc(p.leavingNodes, downFirst)
 	p.allEligible = len(p.eligibleIDs) == len(nodes)
-	sortby.Func(p.groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(p.groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	for _, g := range p.groups {
 		for _, r := range g.Replicas {
 			p.replicaCount[g.key(r)]++

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"warren/internal/fields"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -333,7 +332,7 @@ func (s *State) recordPolicy(r *trashRecorder, isUnrecoverable bool) {
 }
 
 func (s *State) addTrash(e *TrashEntry) {
-	sortby.Func(e.Queues, func(a, b KeptQueue) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(e.Queues, func(a, b KeptQueue) int { return cmp.Compare(a.ID, b.ID) })
 
 	for e.ID = mq.TrashIDOf(e.Stamp); s.trashEntry(e.ID) != nil; {
 		e.ID = mq.TrashIDOf(uint64(e.ID) + 1)

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -110,7 +109,7 @@ func (s *State) finishAcks() {
 
 func (s *State) recordAckedRuns() {
 	runs := s.ackedRuns
-	sortby.Func(runs, func(a, b Range) int { return cmp.Compare(a.Queue, b.Queue) })
+	slices.SortFunc(runs, func(a, b Range) int { return cmp.Compare(a.Queue, b.Queue) })
 	for len(runs) > 0 {
 		id, n := runs[0].Queue, 1
 		for n < len(runs) && runs[n].Queue == id {

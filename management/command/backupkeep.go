@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -84,7 +83,7 @@ func isAbandonedPart(e os.DirEntry) bool {
 // surplusBackups returns the files that keep others with newer data have displaced. Outdated backups displace only
 // each other, because a stalled standby would otherwise replace all backups by copies of one state.
 func surplusBackups(all []keptBackup, written keptBackup, keep int) (paths []string) {
-	sortby.StableFunc(all, func(a, b keptBackup) int {
+	slices.SortStableFunc(all, func(a, b keptBackup) int {
 		return cmp.Or(cmp.Compare(b.dataMs, a.dataMs), cmp.Compare(b.path, a.path))
 	})
 	current, outdated := 0, 0

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -72,6 +72,6 @@ func (t changeTask) changingQueues() (queues []*meta.Queue) {
 		}
 	}
 
-	sortby.Func(queues, func(a, b *meta.Queue) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(a.Name, b.Name) })
 	return queues
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"warren/internal/jsonnumber"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/fieldtable"
@@ -112,7 +111,7 @@ func parseUnknownArgument(key, text string) mq.Field {
 // ChangeableArguments lists the arguments that have an effect and can change.
 func ChangeableArguments() (terms []Term) {
 	byName := func(a, b queuearg.Row) int { return strings.Compare(a.Name, b.Name) }
-	for _, row := range sortby.Collect(queuearg.All(), byName) {
+	for _, row := range slices.SortedFunc(queuearg.All(), byName) {
 		hasEffect := row.Support == queuearg.Supported || row.Support == queuearg.StreamsOnly && row.Streams == queuearg.StreamSupports
 		if row.IsArgument() && hasEffect && row.Fixed == "" {
 			terms = append(terms, Term{row.Name, row.Description})

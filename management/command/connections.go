@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -191,7 +190,7 @@ func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) 
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	consumers := t.clients.Consumers(ctx, t.VHost, "")
-	sortby.StableFunc(consumers, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
+	slices.SortStableFunc(consumers, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
 	for _, x := range consumers {
 		row, err := structToRow(x)
 		if err != nil {

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -116,7 +115,7 @@ func policyOptions() []Option {
 
 // policyKeys lists the keys that a kind of policy may set, those without effect last.
 func policyKeys(kind queuearg.Policy) (keys []Term) {
-	for _, row := range sortby.Collect(queuearg.All(), func(a, b queuearg.Row) int {
+	for _, row := range slices.SortedFunc(queuearg.All(), func(a, b queuearg.Row) int {
 		return cmp.Or(cmp.Compare(a.Support, b.Support), cmp.Compare(a.Key(), b.Key()))
 	}) {
 		if row.Policy >= kind && row.Documented() {
@@ -241,6 +240,6 @@ func parseDefinition(b []byte) (mq.Table, error) {
 	if _, err := d.Token(); err != io.EOF {
 		return nil, fmt.Errorf("more than one JSON object: %s", b)
 	}
-	sortby.StableFunc(out, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortStableFunc(out, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return out, nil
 }

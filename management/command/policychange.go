@@ -10,7 +10,6 @@ import (
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -92,7 +91,7 @@ func comparePolicies(ctx context.Context, e Explainer, v, next *meta.View, vhost
 	for i, q := range queues {
 		changes[i].Removals = removalsOf(next, q, forecasts)
 	}
-	sortby.StableFunc(changes, compareDamage)
+	slices.SortStableFunc(changes, compareDamage)
 
 	for _, vhost := range vhosts {
 		for x := range next.EachExchange(vhost) {
@@ -250,6 +249,6 @@ func argumentChanges(oldArgs, newArgs mq.Table) []ArgumentChange {
 			changes = append(changes, ArgumentChange{key, before[key], after[key]})
 		}
 	}
-	sortby.Func(changes, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(changes, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
 	return changes
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -46,7 +45,7 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 			}
 		}
 	}
-	sortby.Func(r.Rows, func(a, b api.Row) int { return strings.Compare(a["name"].(string), b["name"].(string)) })
+	slices.SortFunc(r.Rows, func(a, b api.Row) int { return strings.Compare(a["name"].(string), b["name"].(string)) })
 	return r, ctx.Err()
 }
 

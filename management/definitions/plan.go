@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -112,7 +111,7 @@ func (p *Plan) parseFile(text string) error {
 			s.plan(r)
 		}
 	}
-	sortby.StableFunc(p.adminChanges, func(a, b plannedOp) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
+	slices.SortStableFunc(p.adminChanges, func(a, b plannedOp) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"warren/fsm/acceptance"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/internal/timetext"
 	"warren/management/role"
 	"warren/mq"
@@ -81,7 +80,7 @@ func ListAcceptances(v role.View, vhost string, now time.Time) []*Acceptance {
 		}
 	}
 
-	sortby.StableFunc(list, func(a, b *Acceptance) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	slices.SortStableFunc(list, func(a, b *Acceptance) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	return list
 }
 

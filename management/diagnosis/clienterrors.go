@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/role"
 )
 
@@ -169,7 +168,7 @@ func (s *State) clientErrorFindings() (findings []Finding) {
 
 // findingsOfClient returns the findings of a client's worst errors, and one for the rest.
 func findingsOfClient(all []*ClientError) (findings []Finding) {
-	sortby.StableFunc(all, func(a, b *ClientError) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(all, func(a, b *ClientError) int { return cmp.Compare(b.Count, a.Count) })
 
 	// A flood of one sort must not hide the client's other errors.
 	similar, ranks := map[[2]string]int{}, map[*ClientError]int{}
@@ -177,7 +176,7 @@ func findingsOfClient(all []*ClientError) (findings []Finding) {
 		ranks[e] = similar[[2]string{e.Action, e.Reason}]
 		similar[[2]string{e.Action, e.Reason}]++
 	}
-	sortby.StableFunc(all, func(a, b *ClientError) int { return cmp.Or(b.Level.severity()-a.Level.severity(), ranks[a]-ranks[b]) })
+	slices.SortStableFunc(all, func(a, b *ClientError) int { return cmp.Or(b.Level.severity()-a.Level.severity(), ranks[a]-ranks[b]) })
 
 	for _, e := range all[:min(len(all), findingsPerClientMax+1)] {
 		findings = append(findings, e.finding())

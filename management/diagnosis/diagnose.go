@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -78,7 +77,7 @@ func Diagnose(state *State) Report {
 		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))
 	}
 	s.excuseRestarts(findings)
-	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
+	slices.SortStableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
 	findings, accepted := s.Acceptances.split(findings)
 	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby(), Space: s.space()}
 	r.Accepted = accepted
@@ -131,7 +130,7 @@ func (s *State) topQueues() []Load {
 		}
 		return backlog, in
 	}
-	sortby.Func(loads, func(a, b Load) int {
+	slices.SortFunc(loads, func(a, b Load) int {
 		aBacklog, aIn := sortKey(a)
 		bBacklog, bIn := sortKey(b)
 		return cmp.Or(cmp.Compare(bBacklog, aBacklog), cmp.Compare(bIn, aIn), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))

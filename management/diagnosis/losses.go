@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -45,7 +44,7 @@ var lossTexts = map[string]struct{ text, advice string }{
 // lossFindings words the losses. The history has judged them.
 func (s *State) lossFindings() (findings []Finding) {
 	losses := slices.Clone(s.Losses)
-	sortby.Func(losses, func(a, b Loss) int { return cmp.Compare(b.novelty(), a.novelty()) })
+	slices.SortFunc(losses, func(a, b Loss) int { return cmp.Compare(b.novelty(), a.novelty()) })
 
 	for i, x := range losses {
 		f, isReported := lossFinding(x)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq/mqtt"
 )
@@ -311,7 +310,7 @@ func (s *State) queueFindings() (findings []Finding) {
 		}
 		return 1 + f.rank
 	}
-	sortby.Func(findings, func(a, b Finding) int {
+	slices.SortFunc(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), rank(&a)-rank(&b), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})
 	return findings

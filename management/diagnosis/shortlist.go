@@ -3,12 +3,12 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"warren/broker/route/address"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -104,7 +104,7 @@ func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 			entries = append(entries, entry{q, value})
 		}
 	}
-	sortby.Func(entries, func(a, b entry) int {
+	slices.SortFunc(entries, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(b.value, a.value), cmp.Compare(a.queue.ID, b.queue.ID))
 	})
 	queues := make([]*meta.Queue, len(entries))

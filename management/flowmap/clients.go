@@ -2,14 +2,13 @@ package flowmap
 
 import (
 	"cmp"
-
-	"warren/internal/sortby"
+	"slices"
 )
 
 // addClients adds the clients that the operator may see, merged by name. If centre is not nil, it adds only
 // the publishers upstream of that node and the consumers downstream of it.
 func (g *graph) addClients(clients []Client, centre *Ref) {
-	sortby.Func(clients, func(a, b Client) int {
+	slices.SortFunc(clients, func(a, b Client) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Connection, b.Connection))
 	})
 	edges := clientEdges{graph: g, edgesByEnds: map[[2]Ref]*Edge{}}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -153,13 +152,13 @@ func (g *graph) addVHost(rank func(column string) map[mq.QueueID]float64) {
 		for _, column := range []string{"messages", "message_stats.publish_details.rate"} {
 			values := rank(column)
 			top := slices.DeleteFunc(slices.Clone(queues), func(q *meta.Queue) bool { return values[q.ID] <= 0 })
-			sortby.StableFunc(top, func(a, b *meta.Queue) int { return cmp.Compare(values[b.ID], values[a.ID]) })
+			slices.SortStableFunc(top, func(a, b *meta.Queue) int { return cmp.Compare(values[b.ID], values[a.ID]) })
 			for _, q := range top[:min(len(top), queuesMax/4)] {
 				g.tryAddNode(Ref{Queue, q.Name})
 			}
 		}
 	}
-	destinations := sortby.Collect(maps.Keys(g.fallbackEdges), compareRefs)
+	destinations := slices.SortedFunc(maps.Keys(g.fallbackEdges), compareRefs)
 	for _, r := range destinations[:min(len(destinations), queuesMax/4)] {
 		g.tryAddNode(r)
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -35,7 +34,7 @@ func bindingRoutes() []route {
 
 // bindingListResponse lists bindings. They must include all siblings of each; see propertiesKey.
 func (q *request) bindingListResponse(bindings []*meta.Binding) (any, error) {
-	sortby.StableFunc(bindings, compareBindings)
+	slices.SortStableFunc(bindings, compareBindings)
 	sorted := slices.Clone(bindings) // the list filters and sorts its own
 
 	return simpleList(q, bindings, func(b *meta.Binding) string { return b.Source }, func(b *meta.Binding) object {

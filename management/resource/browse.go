@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -49,7 +48,7 @@ func listDeadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sortby.StableFunc(summary.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(summary.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
 	if len(summary.Groups) > deadLetterGroupsMax {
 		summary.Groups, summary.Complete = summary.Groups[:deadLetterGroupsMax], false
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/role"
 )
@@ -63,7 +62,7 @@ func (q *request) mayClose(c *api.Connection) bool {
 
 func (q *request) listConnectionsWhere(match func(*api.Connection) bool) (any, error) {
 	connections := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !match(&c) })
-	sortby.Func(connections, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(connections, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return listResponse(q, connections, listSpec[api.Connection]{
 		name:    func(c api.Connection) string { return c.Name },
 		aliases: func(c api.Connection) []string { return []string{c.UserProvidedName} },
@@ -155,7 +154,7 @@ func (q *request) listChannelsWhere(match func(*api.Channel) bool) (any, error) 
 		return nil, errNoMemoryForList
 	}
 	channels := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
-	sortby.Func(channels, func(a, b api.Channel) int {
+	slices.SortFunc(channels, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
 	})
 	return listResponse(q, channels, listSpec[api.Channel]{
@@ -223,7 +222,7 @@ func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
 	for _, h := range vhosts {
 		consumers = append(consumers, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
 	}
-	sortby.StableFunc(consumers, func(a, b api.Consumer) int {
+	slices.SortStableFunc(consumers, func(a, b api.Consumer) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Node, b.Node))
 	})
 	return listResponse(q, consumers, listSpec[api.Consumer]{

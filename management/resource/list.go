@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/resource/series"
@@ -175,7 +174,7 @@ func parseColumns(columns string) (paths [][]string) {
 			paths = append(paths, strings.Split(c, "."))
 		}
 	}
-	sortby.StableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
+	slices.SortStableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
 	return paths
 }
 

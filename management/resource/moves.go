@@ -10,7 +10,6 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/jsonnumber"
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -150,7 +149,7 @@ func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
 
 func listMoves(q *request) (any, error) {
 	moves := q.node.Moves.Moves(q.ctx)
-	sortby.StableFunc(moves, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
+	slices.SortStableFunc(moves, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
 	for i := range moves {
 		redactMove(q, &moves[i])
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"warren/internal/budget"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/diagnosis"
@@ -136,7 +135,7 @@ func newRouter(routes []route) router {
 		r.routes[len(p.parts)] = append(r.routes[len(p.parts)], p)
 	}
 	for _, candidates := range r.routes { // literal segments take precedence over parameters
-		sortby.StableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
+		slices.SortStableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
 	}
 	return r
 }

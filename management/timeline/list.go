@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/diagnosis"
 	"warren/management/role"
 )
@@ -121,7 +120,7 @@ func (f *Facts) Escalate(next *Facts) {
 
 // mergeObservations orders events by time, and joins the overlapping observations of one occurrence.
 func mergeObservations(events []*Event) (entries []*Entry) {
-	sortby.StableFunc(events, func(a, b *Event) int { return cmp.Compare(a.BeginMs, b.BeginMs) })
+	slices.SortStableFunc(events, func(a, b *Event) int { return cmp.Compare(a.BeginMs, b.BeginMs) })
 	latest := map[Series]*Entry{}
 	for _, e := range events {
 		x := latest[e.summary()]
@@ -177,7 +176,7 @@ func limitFairly(entries []*Entry, limit int) []*Entry {
 		newer[group]++
 		byRank = append(byRank, x)
 	}
-	sortby.StableFunc(byRank, func(a, b *Entry) int { return ranks[a] - ranks[b] })
+	slices.SortStableFunc(byRank, func(a, b *Entry) int { return ranks[a] - ranks[b] })
 	isExcess := map[*Entry]bool{}
 	for _, x := range byRank[min(limit, len(byRank)):] {
 		isExcess[x] = true

@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/role"
@@ -37,7 +36,7 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 	defer cancel()
 	hasLeader, depths := diagnosis.GroupsWithLeader(&status), s.Rank(ctx, "messages")
 	queues := queuesOf(v, query)
-	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
+	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
 
 	var unsearched, unsearchable []string
 	search := func(q *meta.Queue, request api.Browse) {

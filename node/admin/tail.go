@@ -15,7 +15,6 @@ import (
 	"warren/broker/route/tail"
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -125,7 +124,7 @@ func (s Tails) Tail(ctx context.Context, caller api.Caller, req api.Tail) (out a
 			return api.Tailed{}, err
 		}
 	}
-	sortby.StableFunc(out.Items, func(a, b api.TailMessage) int {
+	slices.SortStableFunc(out.Items, func(a, b api.TailMessage) int {
 		return cmp.Or(cmp.Compare(a.Position, b.Position), cmp.Compare(a.TimeMs, b.TimeMs))
 	})
 	cur.Tokens = tokens

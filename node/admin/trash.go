@@ -9,7 +9,6 @@ import (
 	"warren/broker"
 	"warren/broker/admin/trash"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/internal/tick"
 	"warren/management/api"
 	"warren/mq"
@@ -126,7 +125,7 @@ func describeEntry(e *trash.Entry, parts []trash.Part, author string) api.TrashE
 		out.Bytes += p.BodyBytes
 	}
 
-	sortby.Func(queues, func(a, b api.TrashedQueue) int {
+	slices.SortFunc(queues, func(a, b api.TrashedQueue) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Name, b.Name))
 	})
 	out.Queues = queues[:min(len(queues), trashQueuesShown)]

@@ -10,7 +10,6 @@ import (
 	"warren/broker/route/address"
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -40,7 +39,7 @@ func (s Messages) ListWaiting(ctx context.Context, vhost string) (api.WaitingLis
 	for _, item := range byKey {
 		list.Items = append(list.Items, item)
 	}
-	sortby.Func(list.Items, func(a, b api.Waiting) int {
+	slices.SortFunc(list.Items, func(a, b api.Waiting) int {
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Kind, b.Kind), slices.Compare(a.Destinations, b.Destinations))
 	})
 	return list, err

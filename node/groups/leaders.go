@@ -12,7 +12,6 @@ import (
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/node/fitness"
 )
@@ -95,7 +94,7 @@ func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 		if _, leading := group.LeadingTerm(); !leading {
 			continue
 		}
-		sortby.StableFunc(successors, func(a, b string) int { return ledCount[a] - ledCount[b] })
+		slices.SortStableFunc(successors, func(a, b string) int { return ledCount[a] - ledCount[b] })
 		for _, id := range successors {
 			if l.offerLeadership(ctx, group, id) {
 				l.fitness.RecordHandover()

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
 	"warren/cluster/await"
-	"warren/internal/sortby"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
@@ -212,7 +212,7 @@ func (r *Recorder) collectClientErrors() int {
 		b.pending = nil
 		b.mu.Unlock()
 
-		events = sortby.Collect(maps.Values(pending), func(a, b storedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
+		events = slices.SortedFunc(maps.Values(pending), func(a, b storedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
 		for _, x := range events {
 			s.addClientError(*x.Event)
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/internal/wallclock"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
@@ -210,7 +209,7 @@ func (s *eventSet) selectInOrder(selects func(storedEvent) bool) (events []store
 			events = append(events, x)
 		}
 	}
-	sortby.Func(events, func(a, b storedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
+	slices.SortFunc(events, func(a, b storedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
 	return events
 }
 
@@ -236,7 +235,7 @@ func (s *eventSet) shrink(class string) {
 			events = append(events, x.Event)
 		}
 	}
-	sortby.Func(events, func(a, b *timeline.Event) int { return cmp.Or(cmp.Compare(b.EndMs, a.EndMs), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(events, func(a, b *timeline.Event) int { return cmp.Or(cmp.Compare(b.EndMs, a.EndMs), cmp.Compare(a.ID, b.ID)) })
 
 	successors := countSuccessors(events)
 
@@ -258,7 +257,7 @@ func (s *eventSet) shrink(class string) {
 		}
 	}
 
-	sortby.StableFunc(events, func(a, b *timeline.Event) int { return successors[a.ID] - successors[b.ID] })
+	slices.SortStableFunc(events, func(a, b *timeline.Event) int { return successors[a.ID] - successors[b.ID] })
 	for i := len(events) - 1; s.bytes[class] > classBytes/4*3; i-- {
 		e := events[i]
 		s.remove(e)

@@ -5,11 +5,11 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"warren/broker/route/loss"
 	"warren/cluster/await"
-	"warren/internal/sortby"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
@@ -109,7 +109,7 @@ func (runs *lossRuns) writeLines(log *slog.Logger, totals bool) {
 			due = append(due, run)
 		}
 	}
-	sortby.Func(due, func(a, b *lossRun) int {
+	slices.SortFunc(due, func(a, b *lossRun) int {
 		return cmp.Or(cmp.Compare(b.harmMs, a.harmMs), cmp.Compare(b.unlogged, a.unlogged), cmp.Compare(a.Object, b.Object))
 	})
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/timeline"
 	"warren/node/peers"
@@ -24,7 +23,7 @@ func (r *Recorder) Refusals(ctx context.Context) []api.Refusal {
 	all := r.storedRefusals(func(node string) bool { return !slices.Contains(connected, node) })
 	all = refusalsList.AppendAll(ctx, peers.Network{Transport: r.cfg.Peers, Log: r.cfg.Log}, all, peers.Filter{})
 
-	sortby.StableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
+	slices.SortStableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
 	return all
 }
 
@@ -40,7 +39,7 @@ func (r *Recorder) storedRefusals(selects func(nodeID string) bool) []api.Refusa
 		return !e.IsRefusal || !selects(e.NodeID) || isInMemory
 	})
 	slices.Reverse(events) // within a millisecond, the latest change comes first
-	sortby.StableFunc(events, func(a, b *timeline.Event) int { return cmp.Compare(b.EndMs, a.EndMs) })
+	slices.SortStableFunc(events, func(a, b *timeline.Event) int { return cmp.Compare(b.EndMs, a.EndMs) })
 
 	type key struct {
 		timeline.Series

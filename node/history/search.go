@@ -11,7 +11,6 @@ import (
 
 	"warren/broker/route/loss"
 	"warren/internal/fields"
-	"warren/internal/sortby"
 	"warren/management/timeline"
 	"warren/mq"
 	"warren/node/peers"
@@ -68,7 +67,7 @@ func (r *Recorder) matchRecords(payload []byte, place uint64, q *timeline.Record
 	}
 
 	// The records of messages that were read from disk come last, whatever their time.
-	sortby.Func(matches, func(a, b match) int { return a.Compare(b.Cursor) })
+	slices.SortFunc(matches, func(a, b match) int { return a.Compare(b.Cursor) })
 	for _, x := range matches[max(0, len(matches)-q.PageSize()-1):] {
 		m := timeline.Message{
 			Subject:       subject,
@@ -179,7 +178,7 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 
 // keepLatest sorts the records, and drops all but the last n.
 func keepLatest(result *timeline.RecordResult, n int) {
-	sortby.Func(result.Records, func(a, b timeline.Message) int { return a.Cursor().Compare(b.Cursor()) })
+	slices.SortFunc(result.Records, func(a, b timeline.Message) int { return a.Cursor().Compare(b.Cursor()) })
 	if excess := len(result.Records) - n; excess > 0 {
 		result.Records, result.More = slices.Delete(result.Records, 0, excess), true
 	}

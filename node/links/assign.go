@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/node/peers"
 )
@@ -60,7 +59,7 @@ func (s *linkSet) freeLinks() (ids []meta.LinkID) {
 			ids = append(ids, record.ID)
 		}
 	}
-	sortby.Func(ids, compareIDs)
+	slices.SortFunc(ids, compareIDs)
 	return ids
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"warren/bridge"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/internal/wallclock"
 	"warren/management/api"
 	"warren/mq"
@@ -148,7 +147,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 	for _, s := range statuses {
 		all = append(all, inClusterTime(s.snapshot(), m.cfg.Clock.LatestMs))
 	}
-	sortby.Func(all, func(a, b api.LinkStatus) int { return compareIDs(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b api.LinkStatus) int { return compareIDs(a.ID, b.ID) })
 	return all
 }
 
@@ -156,7 +155,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 	set := m.linkSets.forView(m.cfg.Metadata.View())
 	reports := m.collectReports(ctx, set.view)
-	for _, id := range sortby.Collect(maps.Keys(set.links), compareIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(set.links), compareIDs) {
 		s := api.LinkStatus{
 			ID: id, State: api.LinkStarting, Fields: maps.Clone(set.links[id].Fields), Progress: api.LinkProgress{Backlog: -1, Remaining: -1},
 		}

@@ -12,7 +12,6 @@ import (
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
@@ -51,7 +50,7 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 			Alarm: alarm.Text, MemoryAlarm: alarm.Memory, DiskAlarm: alarm.Disk, Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds(),
 			BlocksQueues: m.Broker.Blocked.HasLastingBlock(peer.ID), Version: announced[id].Version, Level: announced[id].Level, HoldsLevel: announced[id].HoldsLevel})
 	}
-	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"warren/cluster/raftgroup"
-	"warren/internal/sortby"
 )
 
 // Format is the version of the JSON format of a Report.
@@ -103,7 +102,7 @@ func Decide(reports []Report) (*Plan, error) {
 	p := &Plan{Contents: map[uint64][]Queue{}}
 	states := map[uint64]map[string]raftgroup.ReplicaState{}
 	sum := crc32.NewIEEE()
-	for _, r := range sortby.Collect(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
+	for _, r := range slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
 		p.Survivors = append(p.Survivors, r.Node)
 		for _, s := range r.Replicas {
 			if states[s.Group] == nil {

@@ -2,11 +2,11 @@ package report
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"warren/broker/shard"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -47,7 +47,7 @@ func (r *Reporter) stalls(v *meta.View) (all []api.Stall, omitted int) {
 			all = append(all, api.Stall{Kind: api.StallRelocation, VHost: q.VHost, Name: q.Name, ForMs: age.Milliseconds()})
 		}
 	}
-	sortby.Func(all, func(a, b api.Stall) int { return cmp.Compare(b.ForMs, a.ForMs) })
+	slices.SortFunc(all, func(a, b api.Stall) int { return cmp.Compare(b.ForMs, a.ForMs) })
 	return all[:min(len(all), stallsMax)], max(0, len(all)-stallsMax)
 }
 

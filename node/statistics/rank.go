@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"warren/broker/shard"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -120,6 +119,6 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 }
 
 func sortByID(all []Ranked) []Ranked {
-	sortby.Func(all, func(a, b Ranked) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b Ranked) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

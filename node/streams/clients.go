@@ -7,7 +7,6 @@ import (
 
 	"warren/frontend"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/node/peers"
 )
@@ -21,7 +20,7 @@ func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.Stre
 	peers.CallAll(r.Peers, func(peer string) ([]api.StreamClient, error) {
 		return listClients.Fetch(callCtx, r.Peers, peer, f)
 	}, func(_ string, remote []api.StreamClient, _ error) { all = append(all, remote...) })
-	sortby.StableFunc(all, func(a, b api.StreamClient) int {
+	slices.SortStableFunc(all, func(a, b api.StreamClient) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Node, b.Node))
 	})
 	r.addLags(ctx, all)

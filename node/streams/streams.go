@@ -11,7 +11,6 @@ import (
 	"warren/broker"
 	"warren/frontend"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -70,7 +69,7 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 		}
 		return remote, nil
 	}, func(_ string, remote []api.StreamShare, _ error) { all = append(all, remote...) })
-	sortby.Func(all, func(a, b api.StreamShare) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(all, func(a, b api.StreamShare) int { return cmp.Compare(a.Node, b.Node) })
 	byStream := map[mq.QueueID]api.StreamShares{}
 	for _, s := range all {
 		byStream[s.ID] = append(byStream[s.ID], s)

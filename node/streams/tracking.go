@@ -3,11 +3,11 @@ package streams
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"warren/broker/stream/streamclient"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -53,7 +53,7 @@ func (r *Reporter) localTracking(q *meta.Queue) (all []api.StreamTracking) {
 			all = append(all, api.StreamTracking{Kind: api.TrackedWriter, Name: reference, Value: id})
 		}
 	})
-	sortby.Func(all, func(a, b api.StreamTracking) int {
+	slices.SortFunc(all, func(a, b api.StreamTracking) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	})
 	return all

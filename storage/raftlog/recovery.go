@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/internal/sortby"
 	"warren/storage/vfs"
 )
 
@@ -133,7 +132,7 @@ func (w *WAL) recover() (nextSeq uint64, err error) {
 		nextSeq = max(nextSeq, seq+1)
 		files = append(files, f)
 	}
-	sortby.Func(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
 	for _, f := range files {
 		if f.used {
 			continue

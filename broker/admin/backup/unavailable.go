@@ -3,9 +3,9 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -40,7 +40,7 @@ func queuesOf(v *meta.View, groups []mq.GroupID) (queues []*meta.Queue) {
 			queues = append(queues, &meta.Queue{Group: g})
 		}
 	}
-	sortby.Func(queues, func(a, b *meta.Queue) int {
+	slices.SortFunc(queues, func(a, b *meta.Queue) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	return queues

@@ -5,6 +5,7 @@ package deadletter
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"warren/broker/browse"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -124,7 +124,7 @@ func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, deadline time
 			tasks[i].lastNs = x.updatedNs.Load()
 		}
 	}
-	sortby.StableFunc(tasks, func(a, b task) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.lastNs, b.lastNs)) })
+	slices.SortStableFunc(tasks, func(a, b task) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.lastNs, b.lastNs)) })
 	var timeoutErr error // the leader did not respond, so the earlier reports of its other queues are outdated
 	for _, t := range tasks {
 		r := t.report

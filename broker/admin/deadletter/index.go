@@ -11,7 +11,6 @@ import (
 
 	"warren/broker/browse"
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -271,7 +270,7 @@ func (x *index) summarize() Report {
 			g.Samples = append(g.Samples, Sample{Seq: e.seq, DiedMs: e.deadLetteredMs})
 		}
 	}
-	sortby.StableFunc(r.Groups, func(a, b Group) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(r.Groups, func(a, b Group) int { return cmp.Compare(b.Count, a.Count) })
 	return r
 }
 

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -97,7 +96,7 @@ func (e Evacuator) plan() (moves []evacuation) {
 			moves = append(moves, evacuation{q, to})
 		}
 	}
-	sortby.Func(moves, func(a, b evacuation) int { return cmp.Compare(a.Ready, b.Ready) })
+	slices.SortFunc(moves, func(a, b evacuation) int { return cmp.Compare(a.Ready, b.Ready) })
 	return moves
 }
 

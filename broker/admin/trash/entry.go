@@ -8,7 +8,6 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -189,9 +188,9 @@ func (e *Entry) part(id mq.QueueID) *Part { return &e.Parts[e.deletion.QueueInde
 func (c *catalog) sorted() []*Entry {
 	for _, e := range c.entries {
 		e.SinceMs, e.UntilMs = cmp.Or(e.SinceMs, e.AtMs), e.AtMs+c.view.TrashRetentionMs()
-		sortby.Func(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
+		slices.SortFunc(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
 	}
-	return sortby.Collect(maps.Values(c.entries), func(a, b *Entry) int {
+	return slices.SortedFunc(maps.Values(c.entries), func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(b.SinceMs, a.SinceMs), cmp.Compare(b.stamp(), a.stamp()), cmp.Compare(a.ID, b.ID))
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/internal/tick"
 	"warren/mq"
 )
@@ -190,7 +189,7 @@ func (k *recordKeeper) eraseSmallest(ctx context.Context, deletions []*Entry) er
 	}
 
 	weigh := func(e *Entry) int64 { return e.StoredBytes + e.older.StoredBytes + int64(e.deletion.DefinitionBytes()) }
-	sortby.Func(deletions, func(a, b *Entry) int {
+	slices.SortFunc(deletions, func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(weigh(a), weigh(b)), cmp.Compare(a.stamp(), b.stamp()))
 	})
 

@@ -11,7 +11,6 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -132,7 +131,7 @@ func (s *Service) selectOldest(v *meta.View, goal Goal) []Portion {
 	for _, g := range groups {
 		portions = append(portions, g.OldestKept(v, order, excess)...)
 	}
-	sortby.StableFunc(portions, func(a, b Portion) int { return cmp.Compare(a.Age, b.Age) })
+	slices.SortStableFunc(portions, func(a, b Portion) int { return cmp.Compare(a.Age, b.Age) })
 
 	// What another node has erased meanwhile is missing from the portions, and must not be made up for.
 	excess = min(excess, keptBytesOf(groups)-goal.BytesMax)

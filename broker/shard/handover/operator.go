@@ -9,7 +9,6 @@ import (
 
 	"warren/broker/route/address"
 	"warren/broker/topology/arguments"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -93,7 +92,7 @@ func (c *Sender) ListWaiting(vhost string) (all []Waiting) {
 			add(entries.at(0).path, nil, entries.count, entries.at(0).sinceMs)
 		}
 	}
-	sortby.Func(all, func(a, b Waiting) int { return cmp.Compare(b.For, a.For) })
+	slices.SortFunc(all, func(a, b Waiting) int { return cmp.Compare(b.For, a.For) })
 	return all
 }
 
@@ -101,7 +100,7 @@ func (c *Sender) ListWaiting(vhost string) (all []Waiting) {
 // latest messages, so a longer one holds all that a shorter one does.
 func (p *path) eachTargetSet(visit func(targets []mq.QueueID, messages int)) {
 	lists := slices.DeleteFunc(slices.Collect(maps.Keys(p.lists)), func(l *list) bool { return !l.isBlocked() })
-	sortby.Func(lists, func(a, b *list) int { return cmp.Compare(p.lists[b], p.lists[a]) })
+	slices.SortFunc(lists, func(a, b *list) int { return cmp.Compare(p.lists[b], p.lists[a]) })
 	var targets []mq.QueueID
 	for i, l := range lists {
 		targets = append(targets, l.queue)

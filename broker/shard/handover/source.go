@@ -2,10 +2,10 @@ package handover
 
 import (
 	"cmp"
+	"slices"
 
 	"warren/broker/route/address"
 	"warren/fsm/queue"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -141,7 +141,7 @@ func (c *Sender) Inherit() {
 			}
 		}
 	}
-	sortby.Func(runs, func(a, b run) int {
+	slices.SortFunc(runs, func(a, b run) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.first, b.first))
 	})
 	routed := inheritance{sender: c}

@@ -12,7 +12,6 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/elapsed"
 	"warren/internal/fields"
-	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -114,7 +113,7 @@ func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) (_ []G
 			unavailable = append(unavailable, q.Name)
 		}
 	}
-	return sortby.Collect(maps.Values(groups), func(a, b Group) int {
+	return slices.SortedFunc(maps.Values(groups), func(a, b Group) int {
 		return cmp.Or(cmp.Compare(a.Stream.Name, b.Stream.Name), cmp.Compare(a.Consumers[0].Name, b.Consumers[0].Name))
 	}), unavailable
 }

@@ -17,7 +17,6 @@ import (
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/internal/budget"
-	"warren/internal/sortby"
 	"warren/mq"
 	"warren/mq/chunk/convert"
 )
@@ -187,7 +186,7 @@ func (c *Client) Readers() []ReaderInfo {
 		readers = append(readers, ReaderInfo{Queue: r.queue.ID, Conn: r.conn, Name: r.spec.Name, Offset: r.nextOffset.Load()})
 	}
 	c.mu.Unlock()
-	sortby.Func(readers, func(a, b ReaderInfo) int {
+	slices.SortFunc(readers, func(a, b ReaderInfo) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.Name, b.Name))
 	})
 	return readers

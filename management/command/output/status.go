@@ -10,13 +10,12 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 )
 
 // Status prints the tables of a status; nodes are shown by name. sections is printed before them.
 func Status(out io.Writer, st api.Status, sections string) error {
-	sortby.Func(st.Members, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(st.Members, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	names, down := map[string]string{}, map[string]bool{}
 	for _, m := range st.Members {
 		names[m.ID], down[m.ID] = m.Name, !m.Alive

@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/command/output"
@@ -54,7 +54,7 @@ func memoryBreakdown(ctx context.Context, l *command.Line) error {
 		n, _ := strconv.ParseFloat(output.Cell(r["bytes"]), 64) // the node always sends a number
 		return n
 	}
-	sortby.StableFunc(rows, func(a, b api.Row) int { return cmp.Compare(bytesOf(b), bytesOf(a)) })
+	slices.SortStableFunc(rows, func(a, b api.Row) int { return cmp.Compare(bytesOf(b), bytesOf(a)) })
 	total := 0.0
 	for _, r := range rows {
 		total += bytesOf(r)
