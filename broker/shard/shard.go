@@ -15,8 +15,8 @@ import (
 	"warren/broker/peer/consistency"
 	"warren/broker/route/loss"
 	"warren/broker/route/tail"
+	"warren/broker/shard/enqueuetime"
 	"warren/broker/shard/handover"
-	"warren/broker/shard/timeline"
 	"warren/broker/stream/streamlog"
 	"warren/fsm/dependency"
 	"warren/fsm/meta"
@@ -114,7 +114,7 @@ type core struct {
 	// priorities in the others. Each replica derives the same set from the log and from snapshots.
 	prioritizedQueues map[mq.QueueID]bool
 	damageErr         error // set if a message on this node's disk cannot be read, or the state is corrupt
-	enqueueTimes      timeline.Timeline
+	enqueueTimes      enqueuetime.Table
 	savedCounters     savedCounters
 	viewLag           viewLag // see metadataLag.resignIfBehind
 

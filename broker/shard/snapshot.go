@@ -11,8 +11,8 @@ import (
 	"warren/broker/admin/backup"
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
+	"warren/broker/shard/enqueuetime"
 	"warren/broker/shard/snapshot"
-	"warren/broker/shard/timeline"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/segment"
@@ -156,7 +156,7 @@ func (s *Replica) lockForRestore() { s.lockForTerm(math.MaxUint64) }
 // installLocked replaces the state, and resets what was derived from the old one.
 func (s *Replica) installLocked(state *queue.State) {
 	s.state, s.stateToken, s.damageErr = state, 0, nil
-	s.digests, s.enqueueTimes = consistency.Digests{}, timeline.Restored(s.latestMs())
+	s.digests, s.enqueueTimes = consistency.Digests{}, enqueuetime.Restored(s.latestMs())
 }
 
 // takeDigestLocked takes the digest of the state as it is before the entry at index is applied.

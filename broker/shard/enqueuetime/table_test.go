@@ -1,4 +1,4 @@
-package timeline
+package enqueuetime
 
 import (
 	"math/rand/v2"
@@ -10,9 +10,9 @@ import (
 
 const startMs = 1_800_000_000_000
 
-// replica applies entries to a state and its Timeline.
+// replica applies entries to a state and its Table.
 type replica struct {
-	Timeline
+	Table
 	t       *testing.T
 	state   *queue.State
 	batches uint64
@@ -64,7 +64,7 @@ func TestEnqueueTimeFromEntry(t *testing.T) {
 func TestRestoredTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
 	r.publish(startMs, 1, 1, 2)
-	r.Timeline = Restored(startMs + 90_000)
+	r.Table = Restored(startMs + 90_000)
 	r.wantTime(1, 1, startMs+90_000, false)
 	r.publish(startMs+2000, 1, 1) // the log is replayed
 	r.publish(startMs+4000, 1, 1)

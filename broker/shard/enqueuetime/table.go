@@ -1,10 +1,10 @@
-// Package timeline records when the messages of a group entered their queues.
+// Package enqueuetime records when the messages of a group entered their queues.
 //
 // Messages have no stored time, but each log entry carries the clock of the leader that proposed it. Every
-// replica builds a Timeline from the entries that it applies, so the times survive a failover. The times are
+// replica builds a Table from the entries that it applies, so the times survive a failover. The times are
 // not saved in snapshots, and do not move with a queue to another group. For restored or moved messages, only
 // an upper bound on the time is known.
-package timeline
+package enqueuetime
 
 import (
 	"cmp"
@@ -27,9 +27,9 @@ const (
 	sweepMs = 60_000
 )
 
-// Timeline holds the enqueue times of one replica's messages. The zero value is the Timeline of an empty
+// Table holds the enqueue times of one replica's messages. The zero value is the Table of an empty
 // state. It is not safe for concurrent use.
-type Timeline struct {
+type Table struct {
 	queues       map[mq.QueueID]*history
 	restoredMs   int64 // the messages of the snapshot were enqueued at or before this time
 	justRestored bool  // no entry has been applied since the snapshot
@@ -49,11 +49,11 @@ type span struct {
 	errorMs      int64 // maximum error of an interpolated time
 }
 
-// Restored returns the Timeline of a state that was read from a snapshot at nowMs.
-func Restored(nowMs int64) Timeline { return Timeline{restoredMs: nowMs, justRestored: true} }
+// Restored returns the Table of a state that was read from a snapshot at nowMs.
+func Restored(nowMs int64) Table { return Table{restoredMs: nowMs, justRestored: true} }
 
 // Apply records the effects of an entry that was proposed at ms. state includes these effects.
-func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
+func (t *Table) Apply(ms int64, fx *queue.Effects, state *queue.State) {
 	t.latestMs = ms
 	if t.justRestored {
 		t.restoredMs, t.justRestored = min(t.restoredMs, ms), false
@@ -85,7 +85,7 @@ func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
 	}
 }
 
-func (t *Timeline) ensureHistory(id mq.QueueID) *history {
+func (t *Table) ensureHistory(id mq.QueueID) *history {
 	h := t.queues[id]
 	if h == nil {
 		if t.queues == nil {
@@ -97,7 +97,7 @@ func (t *Timeline) ensureHistory(id mq.QueueID) *history {
 	return h
 }
 
-func (t *Timeline) sweep(state *queue.State) {
+func (t *Table) sweep(state *queue.State) {
 	for id := range t.queues {
 		if q := state.Queue(id); q == nil || q.Count() == 0 {
 			delete(t.queues, id)
@@ -107,7 +107,7 @@ func (t *Timeline) sweep(state *queue.State) {
 
 // At returns when a live message entered its queue, in Unix milliseconds. If exact, the time is right to
 // within a second or 2% of the message's age. Otherwise the message entered at or before that time.
-func (t *Timeline) At(id mq.QueueID, seq mq.Seq) (ms int64, exact bool) {
+func (t *Table) At(id mq.QueueID, seq mq.Seq) (ms int64, exact bool) {
 	h := t.queues[id]
 	if h == nil {
 		return t.restoredMs, false
