@@ -3,5 +3,5 @@
 // TestApplications checks their results, and that no protection engaged. TestComparison compares their speed with
 // earlier releases and RabbitMQ. TestSetUpScript checks the exact answers on which a deployment's script relies.
 // TestHealthyServices checks that doctor and the timeline warn of no healthy application.
-// docs/internals/testing.md describes the variables and the verdicts.
+// README.md describes the variables and the verdicts.
 package ordinary

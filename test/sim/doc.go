@@ -1,6 +1,6 @@
 // Package sim is the model checker. It runs generated schedules on clusters of real nodes, with an
 // in-memory network, in-memory disks and simulated time, and checks each history against a reference
-// model. docs/internals/testing.md describes its use and its limits.
+// model. docs/internals/testing.md describes its use, and README.md its workloads.
 //
 // The packages that all workloads share are:
 //

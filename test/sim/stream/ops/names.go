@@ -1,6 +1,6 @@
 package ops
 
-// OffsetsKept is how many stored offsets a stream remembers, as documented in docs/reference/limits.md.
+// OffsetsKept is how many stored offsets a stream remembers, as documented in docs/operate/streams.md.
 const OffsetsKept = 65_536
 
 // OffsetEviction returns steps that fill a stream's stored offsets exactly, and steps that then store one more.
