@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
@@ -19,29 +19,44 @@ const replacementRequest = positionRequest + 1
 // ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if their leader's copy fits in
 // their place. It does not depend on the disk alarm, because a snapshot can lack space on a disk that is half empty.
 func (c *Cluster) ReplaceFullFollowers(ctx context.Context) {
+	gainMin := c.freeBytesMin()
 	for _, g := range c.groups.all() {
-		asked, isFull := g.FullFollower(c.usableBytes())
-		if !isFull {
+		asked, isFull := g.FullFollower(c.freeBytesFor(g), gainMin)
+		if !isFull || !c.requestReplacement(ctx, g, asked) {
 			continue
 		}
-
-		bytes, isReady := c.requestReplacement(ctx, g, asked)
-		fitsBeside := bytes <= c.usableBytes()
-		if !isReady || fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
+		fitsBeside := c.freeBytes() >= asked.Bytes+gainMin
+		if fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
 			continue
 		}
-
-		current, isFull := g.FullFollower(c.usableBytes())
-		if isFull && current.LastIndex == asked.LastIndex {
+		current, isFull := g.FullFollower(c.freeBytesFor(g), gainMin)
+		if isFull && current.LastIndex == asked.LastIndex && !c.hasRoomForRefused(g) {
 			g.MarkOutOfSpace()
 		}
 	}
 }
 
-func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f raftgroup.FullFollower) (bytes int64, ready bool) {
+// hasRoomForRefused reports whether the next snapshot will fit. The leader can take seconds to try again.
+func (c *Cluster) hasRoomForRefused(g *raftgroup.Group) bool {
+	return g.RefusedBytes() > 0 && g.RefusedBytes() <= c.usableBytes()
+}
+
+// freeBytesFor returns the free space that may make a replacement larger than the data that it replaces. Only a refused
+// snapshot needs that, and only one replica at a time can count on it.
+func (c *Cluster) freeBytesFor(g *raftgroup.Group) int64 {
+	isTaken := c.IncomingBytes() > 0 || slices.ContainsFunc(c.groups.all(), func(other *raftgroup.Group) bool {
+		return other.Damaged() != nil || other.IsRebuilding()
+	})
+	if isTaken || g.RefusedBytes() == 0 {
+		return 0
+	}
+	return c.freeBytes()
+}
+
+func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f raftgroup.FullFollower) (ready bool) {
 	leader, _, known := g.Leader()
 	if !known || leader == c.id {
-		return 0, false
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
@@ -49,8 +64,7 @@ func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f 
 	req = binary.AppendUvarint(binary.AppendUvarint(req, f.LastIndex), uint64(f.Bytes))
 	response, err := c.Call(ctx, leader, rpc.KindReplica, req)
 	d := wire.Decode(response)
-	ready = err == nil && d.Bool()
-	return cmp.Or(d.Int(), f.Bytes), ready // the last release sends no size
+	return err == nil && d.Bool()
 }
 
 // onReplicaCall serves rpc.KindReplica.
@@ -64,15 +78,10 @@ func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([
 		return nil, err
 	}
 	g := c.groups.get(binary.BigEndian.Uint64(req))
-	if g == nil {
-		return fields.AppendBool(nil, false), nil
-	}
-
-	if c.onFullFollower != nil && g.IsTooLargeFor(f) {
+	if g != nil && c.onFullFollower != nil && g.IsTooLargeFor(f) {
 		c.onFullFollower(ctx, g.ID(), from, f.Bytes)
 	}
-	bytes, ready := g.PrepareReplacement(ctx, f, c.freeBytes)
-	return binary.AppendVarint(fields.AppendBool(nil, ready), bytes), nil
+	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytes)), nil
 }
 
 // OnFullFollower sets what a leader calls if its messages exceed bytesMax, and so cannot replace those of a full

@@ -92,11 +92,11 @@ func (c *Cluster) DiskBytes() int64 {
 // IncomingBytes returns what the snapshots that this node is receiving have yet to write.
 func (c *Cluster) IncomingBytes() int64 { return c.incoming.Bytes() }
 
-// usableBytes returns what incoming snapshots may take. They leave some space, because the process exits if its log cannot grow.
-func (c *Cluster) usableBytes() int64 {
-	free, size := c.cfg.DiskSpace()
-	return free - min(raftlog.WALFileBytes, size/64)
-}
+// freeBytesMin returns the space that incoming snapshots must leave free, because the process exits if its log cannot grow.
+func (c *Cluster) freeBytesMin() int64 { return min(raftlog.WALFileBytes, c.DiskBytes()/64) }
+
+// usableBytes returns what incoming snapshots may take.
+func (c *Cluster) usableBytes() int64 { return c.freeBytes() - c.freeBytesMin() }
 
 // freeBytes returns the free space on the data directory's disk.
 func (c *Cluster) freeBytes() int64 {

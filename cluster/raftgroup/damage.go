@@ -144,6 +144,7 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	if isLeader && changesMembers(logs) {
 		w.run.transport.SkipDelay() // the transport has not seen these entries, and the majority changes
 	}
+	w.group.health.RefusedBytes.Store(0)
 	w.group.health.LacksSpace.Store(vfs.IsFull(err))
 	if err != nil {
 		w.run.transport.Promise().RecordLogFailure()

@@ -28,17 +28,19 @@ type FullFollower struct {
 	Bytes     int64 // the most that a replacement may take
 }
 
-// FullFollower describes this replica, if it lacks space. A replacement may also take usableBytes of the free space, which
-// is negative if it must free some.
-func (g *Group) FullFollower(usableBytes int64) (f FullFollower, ok bool) {
+// RefusedBytes returns what the latest snapshot would have written, if the disk had no space for that, and otherwise 0.
+func (g *Group) RefusedBytes() int64 { return g.health.RefusedBytes.Load() }
+
+// FullFollower describes this replica, if it lacks space. A replacement may also take freeBytes, and must leave gainMin.
+func (g *Group) FullFollower(freeBytes, gainMin int64) (f FullFollower, ok bool) {
 	m, isLinker := g.machine.(Linker)
 	r := g.raft.Load()
 	if !isLinker || r == nil || !g.health.LacksSpace.Load() || g.Damaged() != nil {
 		return f, false
 	}
 	// The log does not count, or a replica would be replaced while its queues are still growing.
-	bytes := max(m.LinkedBytes(), m.BodyBytes()) + usableBytes
-	f = FullFollower{LastIndex: r.LastIndex(), Bytes: bytes / 100 * replacementPercent}
+	space := max(m.LinkedBytes(), m.BodyBytes()) + freeBytes
+	f = FullFollower{LastIndex: r.LastIndex(), Bytes: space/100*replacementPercent - gainMin}
 	return f, f.Bytes > 0
 }
 
@@ -58,27 +60,26 @@ func (g *Group) IsTooLargeFor(f FullFollower) bool {
 	return isLinker && leads && g.AppliedIndex() > f.LastIndex && m.BodyBytes() > f.Bytes
 }
 
-// PrepareReplacement reports whether this replica leads, and has a snapshot that can replace a follower's data, and its
-// size. If only its unused space prevents that, it takes a step towards freeing it.
-func (g *Group) PrepareReplacement(ctx context.Context, f FullFollower, freeBytes func() int64) (bytes int64, ok bool) {
+// PrepareReplacement reports whether this replica leads, and has a snapshot that can replace a follower's data.
+// If only its unused space prevents that, it takes a step towards freeing it.
+func (g *Group) PrepareReplacement(ctx context.Context, f FullFollower, freeBytes func() int64) bool {
 	m, isLinker := g.machine.(Linker)
 	_, leads := g.LeadingTerm()
 	if !isLinker || !leads || g.AppliedIndex() <= f.LastIndex || m.BodyBytes() > f.Bytes {
-		return 0, false
+		return false
 	}
-	if bytes, ok = g.canReplace(f); ok {
-		return bytes, true
+	if g.canReplace(f) {
+		return true
 	}
 	g.Reclaim(ctx, Shortage{Alarm: true, FreeBytes: freeBytes})
 	return g.canReplace(f)
 }
 
-func (g *Group) canReplace(f FullFollower) (bytes int64, ok bool) {
+func (g *Group) canReplace(f FullFollower) bool {
 	linkedBytes, err := g.stores.snapshots.LinkedBytes()
 	laterBytes := 2 * g.fsm.logGrowth.bytesSinceSnapshot() // in the log, and in files
-	bytes = linkedBytes + g.snapshots.lastBytes.Load() + laterBytes
-
+	fits := linkedBytes+g.snapshots.lastBytes.Load()+laterBytes <= f.Bytes
 	first, firstErr := g.stores.log.FirstIndex()
 	sendsSnapshot := firstErr == nil && first != 1 // a complete log would fill the follower's disk again
-	return bytes, err == nil && bytes <= f.Bytes && sendsSnapshot && g.snapshots.lastIndex.Load() > f.LastIndex
+	return err == nil && fits && sendsSnapshot && g.snapshots.lastIndex.Load() > f.LastIndex
 }

@@ -160,7 +160,7 @@ func TestReplacementMustBeSmallerAndNewer(t *testing.T) {
 			{"the follower may be part of the majority", FullFollower{g.AppliedIndex(), 2 * storedBytes}, false},
 			{"the messages fit after a compaction", FullFollower{1, storedBytes * 8 / 10}, true},
 		} {
-			if _, got := g.PrepareReplacement(t.Context(), c.follower, alarmWith(1<<30).FreeBytes); got != c.want {
+			if got := g.PrepareReplacement(t.Context(), c.follower, alarmWith(1<<30).FreeBytes); got != c.want {
 				t.Errorf("%s: PrepareReplacement = %v", c.name, got)
 			}
 		}
@@ -169,7 +169,7 @@ func TestReplacementMustBeSmallerAndNewer(t *testing.T) {
 
 func TestReplacementIsNotAReplayOfTheWholeLog(t *testing.T) {
 	runWithSparseSegments(t, func(t *testing.T, g *Group, _ *segmentMachine) {
-		_, ready := g.PrepareReplacement(t.Context(), FullFollower{1, 2 * storedBytes}, alarmWith(1<<30).FreeBytes)
+		ready := g.PrepareReplacement(t.Context(), FullFollower{1, 2 * storedBytes}, alarmWith(1<<30).FreeBytes)
 		if first := g.Stats().FirstIndex; !ready || first == 1 {
 			t.Errorf("PrepareReplacement = %v, and the log starts at %d", ready, first)
 		}

@@ -236,7 +236,7 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 		if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
 			t.Errorf("fetch stats = %+v", got)
 		}
-		if !f.tr.Health.LacksSpace.Load() {
+		if h := f.tr.Health; !h.LacksSpace.Load() || h.RefusedBytes.Load() != f.freeBytes+1 {
 			t.Error("the lack of space was not recorded")
 		}
 		f.freeBytes++

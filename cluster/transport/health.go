@@ -13,6 +13,8 @@ type Health struct {
 	State atomic.Int32
 	// LacksSpace means that the disk had no space for the latest entries or snapshot.
 	LacksSpace atomic.Bool
+	// RefusedBytes is then what the snapshot would have written, or 0 for entries.
+	RefusedBytes atomic.Int64
 }
 
 const (

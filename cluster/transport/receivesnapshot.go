@@ -94,7 +94,15 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 
 	space := &reservation{all: t.Reservations}
 	defer space.release(math.MaxInt64)
-	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return space.take(bytes + cmd.Size) })
+	refusedBytes := int64(0)
+	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error {
+		err := space.take(bytes + cmd.Size)
+		if err != nil {
+			refusedBytes = bytes + cmd.Size
+		}
+		return err
+	})
+	t.Health.RefusedBytes.Store(refusedBytes)
 	t.Health.LacksSpace.Store(errors.Is(err, errNoSpace))
 	if err != nil {
 		t.Fetches.refused.Add(1)

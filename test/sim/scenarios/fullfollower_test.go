@@ -196,6 +196,16 @@ func TestFollowerIsRebuiltIfALargerCopyFitsInItsPlace(t *testing.T) {
 	})
 }
 
+func TestFollowerThatGetsRoomKeepsItsData(t *testing.T) {
+	simulateReturnWith(t, smallLimitBytes*5/4, func(f *fullFollowers) {
+		<-time.After(20 * time.Second) // the leader then pauses for seconds between its attempts
+		f.freeMin.Store(1_400_000)
+		f.awaitInLog("downloading a snapshot")
+		check(f.t, f.Heal())
+		f.requireRebuilds(0)
+	})
+}
+
 func TestFullFollowerKeepsWhatRestoredDisksLack(t *testing.T) {
 	skipIfShort(t, "fills a disk")
 	simulateFullFollowers(t, 3, func(f *fullFollowers) {
