@@ -239,7 +239,7 @@ func TestQueueSamplesCoverOneDay(t *testing.T) {
 	for tick := range int64(last + 1) {
 		s.beginTick(tick, []int64{0})
 		row[0] = tick
-		s.addLengths(queueKey(1), nil, row)
+		s.addQueueRow(1, nil, row)
 		s.recordCoarse(tick - 1)
 		s.objects.prune(tick)
 	}

@@ -80,9 +80,10 @@ func (o *outageChecker) waitForReadyTotal(text string) {
 const readyPoints = "document.querySelectorAll('warren-chart')[1].shown.lines[0].points.filter((p) => p.at % 5000 === 0)"
 
 // checkChartHistory fails the test if a past sample has changed, or if any sample differs from wantReady
-// after the chart first reached that value.
+// after the chart first reached that value. The time in which a lost node counted is a gap, so it waits for a later sample.
 func (o *outageChecker) checkChartHistory(wantReady float64) {
 	o.t.Helper()
+	o.waitUntil(readyPoints + ".some((p) => Number.isFinite(p.value))")
 	points, err := chromedp.Run(o.tab, chromedp.Evaluate[[]struct{ At, Value float64 }](readyPoints+".filter((p) => Number.isFinite(p.value))"))
 	if err != nil || len(points) == 0 {
 		o.t.Fatalf("chart samples = %v, error = %v; want at least one sample", points, err)
@@ -182,7 +183,6 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 		t.Errorf("findings = %+v, want 3, with node2 unreachable for less time than node3", r.Findings)
 	}
 	o.waitForReadyTotal("–")
-	o.checkChartHistory(700)
 	o.waitUntil("!document.querySelector('main').textContent.includes('forget_cluster_node')")
 	o.checkLastKnownData()
 	waitForMajority := o.startAdvisedCommand(r.Findings[0].Command)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"warren/cluster"
+	"warren/internal/textfile"
 	"warren/management/api"
 	"warren/node/settings"
 )
@@ -174,7 +175,7 @@ func readText(c *settings.Config, path, text string) error {
 }
 
 func (r *configReader) parseAndApply(path, text string) error {
-	entries, err := r.parseDottedFile(path, normalizeLineEnds(text))
+	entries, err := r.parseDottedFile(path, normalizeLineEnds(textfile.Text([]byte(text))))
 	if err != nil {
 		return err
 	}
