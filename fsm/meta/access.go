@@ -140,9 +140,7 @@ func vhostNotFoundError(name string) *mq.Error {
 // encoding of VHost is fixed by existing logs.
 type Tracing struct{ VHost string }
 
-func (t *Tracing) appendTo(dst []byte) []byte { return fields.AppendString(dst, t.VHost) }
-
-func (d *decoder) tracing() *Tracing { return &Tracing{VHost: d.Text()} }
+func (t *Tracing) layout(c *fields.Codec) { c.Text(&t.VHost) }
 
 func (s *State) tracingSet(op TracingSet) Result {
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
@@ -168,16 +166,8 @@ type TopicPermission struct {
 	Write, Read           string
 }
 
-func (p *TopicPermission) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, p.User)
-	dst = fields.AppendString(dst, p.VHost)
-	dst = fields.AppendString(dst, p.Exchange)
-	dst = fields.AppendString(dst, p.Write)
-	return fields.AppendString(dst, p.Read)
-}
-
-func (d *decoder) topicPermission() *TopicPermission {
-	return &TopicPermission{User: d.Text(), VHost: d.Text(), Exchange: d.Text(), Write: d.Text(), Read: d.Text()}
+func (p *TopicPermission) layout(c *fields.Codec) {
+	c.Text(&p.User, &p.VHost, &p.Exchange, &p.Write, &p.Read)
 }
 
 func topicPermissionKey(user, vhost, exchange string) []byte {

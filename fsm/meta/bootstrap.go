@@ -25,9 +25,13 @@ func (s *State) clusterInit(op ClusterInit) Result {
 // applied.
 type IfUninitialized struct{ Count uint64 }
 
-func (IfUninitialized) code() opcode                 { return opIfUninitialized }
-func (o IfUninitialized) guardedCount() uint64       { return o.Count }
-func (o IfUninitialized) appendTo(dst []byte) []byte { return fields.AppendUint(dst, o.Count) }
+func (IfUninitialized) code() opcode           { return opIfUninitialized }
+func (o IfUninitialized) guardedCount() uint64 { return o.Count }
+
+func (o IfUninitialized) layout(c *fields.Codec) Op {
+	c.Uint(&o.Count)
+	return o
+}
 
 func (s *State) ifUninitialized() Result {
 	if s.clusterID != "" {

@@ -110,8 +110,10 @@ type Attribution struct {
 
 func (Attribution) code() opcode { return opAttribution }
 
-func (a Attribution) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendString(dst, a.User), a.Count)
+func (a Attribution) layout(c *fields.Codec) Op {
+	c.Text(&a.User)
+	c.Uint(&a.Count)
+	return a
 }
 
 // authorsOfOps returns the user of each operation, or "" if no Attribution covers it.

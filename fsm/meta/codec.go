@@ -9,83 +9,35 @@ import (
 	"warren/mq/fieldtable"
 )
 
-func appendStrings(dst []byte, ss []string) []byte {
-	dst = fields.AppendUint(dst, uint64(len(ss)))
-	for _, s := range ss {
-		dst = fields.AppendString(dst, s)
-	}
-	return dst
+// record is a stored value with a layout.
+type record interface{ layout(c *fields.Codec) }
+
+// recordOf lets a function create the record that its caller expects.
+type recordOf[T any] interface {
+	*T
+	record
 }
 
-func appendNodeIDs(dst []byte, ids []mq.NodeID) []byte {
-	dst = fields.AppendUint(dst, uint64(len(ids)))
-	for _, id := range ids {
-		dst = fields.AppendString(dst, string(id))
-	}
-	return dst
+func encodeRecord(r record) []byte { return fields.Encode(nil, r.layout) }
+
+func decodeRecord[T any, R recordOf[T]](d *fields.Reader) R {
+	r := R(new(T))
+	d.Decode(r.layout)
+	return r
 }
 
-// appendFlags packs at most eight flags into a byte, the first one lowest.
-func appendFlags(dst []byte, flags ...bool) []byte {
-	var b byte
-	for i, f := range flags {
-		if f {
-			b |= 1 << i
-		}
-	}
-	return append(dst, b)
-}
+func tableLayout(t *mq.Table, c *fields.Codec) { c.Field(t, appendTable, readTable) }
 
 // appendTable uses the AMQP encoding, which preserves the numeric types that the client declared.
 func appendTable(dst []byte, t mq.Table) []byte { return fieldtable.Append(dst, t) }
 
-// decoder reads what the append functions wrote.
-type decoder struct{ fields.Reader }
-
-func (d *decoder) stringList() []string {
-	n := d.Count()
-	if n == 0 {
-		return nil
-	}
-	ss := make([]string, 0, n)
-	for range n {
-		ss = append(ss, d.Text())
-	}
-	return ss
-}
-
-func (d *decoder) nodeIDs() []mq.NodeID {
-	n := d.Count()
-	if n == 0 {
-		return nil
-	}
-	ids := make([]mq.NodeID, 0, n)
-	for range n {
-		ids = append(ids, mq.NodeID(d.Text()))
-	}
-	return ids
-}
-
-func (d *decoder) flags(flags ...*bool) {
-	b := d.Byte()
-	if b>>len(flags) != 0 {
-		d.Fail()
-		return
-	}
-	for i, f := range flags {
-		*f = b>>i&1 != 0
-	}
-}
-
-func (d *decoder) table() mq.Table {
-	if d.Err() != nil {
-		return nil
-	}
+func readTable(d *fields.Reader) mq.Table {
 	t, rest, err := fieldtable.Parse(d.Rest())
 	if err != nil {
 		d.Fail()
 		return nil
 	}
+
 	d.Skip(rest)
 	if len(t) == 0 {
 		return nil // canonical form of an empty table
@@ -104,10 +56,6 @@ func sortedArgs(t mq.Table) mq.Table {
 	slices.SortStableFunc(t, byKey)
 	return t
 }
-
-func (d *decoder) nodeID() mq.NodeID               { return mq.NodeID(d.Text()) }
-func (d *decoder) incarnationID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
-func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint()) }
 
 // originalValuesKey is the key of an annotation that records a table's values as the client gave them, such as a
 // number given as text. The values themselves are stored normalized, and the annotation never affects the

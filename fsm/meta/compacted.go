@@ -16,8 +16,10 @@ type CompactedQueueDeclare struct {
 
 func (CompactedQueueDeclare) code() opcode { return opCompactedDeclare }
 
-func (o CompactedQueueDeclare) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), uint64(o.Group))
+func (o CompactedQueueDeclare) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Uint(&o.Group)
+	return o
 }
 
 func (s *State) compactedQueueDeclare(op CompactedQueueDeclare) Result {

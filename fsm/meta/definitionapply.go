@@ -32,7 +32,7 @@ func (s *State) changeDefinitions(changes []byte) error {
 	}
 	for p := fields.Read(changes); p.More(); {
 		kind, deleted := definitionKind(p.Byte()), p.Bool()
-		d := decoder{fields.Read(p.Bytes())}
+		d := fields.Read(p.Bytes())
 		s.changeDefinition(kind, &d, deleted)
 		if d.Done() != nil {
 			return errDefinitions
@@ -44,62 +44,59 @@ func (s *State) changeDefinitions(changes []byte) error {
 	return nil
 }
 
-func (s *State) changeDefinition(kind definitionKind, d *decoder, deleted bool) {
+func (s *State) changeDefinition(kind definitionKind, d *fields.Reader, deleted bool) {
 	switch kind {
 	case kindVHost:
-		r := d.vhost()
+		r := decodeRecord[VHost](d)
 		changeRecord(&s.vhosts, []byte(r.Name), r, deleted)
 	case kindUser:
-		s.changeUserDefinition(d.user(), deleted)
+		s.changeUserDefinition(decodeRecord[User](d), deleted)
 	case kindOldPassword:
-		r := d.oldPassword()
+		r := decodeRecord[OldPassword](d)
 		changeRecord(&s.oldPasswords, []byte(r.User), r, deleted)
 	case kindPermission:
-		r := d.permission()
+		r := decodeRecord[Permission](d)
 		changeRecord(&s.permissions, permissionKey(r.User, r.VHost), r, deleted)
 	case kindTopicPermission:
-		r := d.topicPermission()
+		r := decodeRecord[TopicPermission](d)
 		changeRecord(&s.topicPermissions, topicPermissionKey(r.User, r.VHost, r.Exchange), r, deleted)
 	case kindPolicy:
-		r := d.policy()
+		r := decodeRecord[Policy](d)
 		if deleted {
 			s.policyClear(PolicyClear{VHost: r.VHost, Name: r.Name, Operator: r.Operator})
 		} else {
 			s.policySet(PolicySet{*r})
 		}
 	case kindTracing:
-		r := d.tracing()
+		r := decodeRecord[Tracing](d)
 		changeRecord(&s.tracing, []byte(r.VHost), r, deleted)
 	case kindParameter:
-		r := d.parameter()
+		r := decodeRecord[Parameter](d)
 		changeRecord(&s.parameters, r.key(), r, deleted)
 	case kindLink:
-		r := d.link()
+		r := decodeRecord[Link](d)
 		changeRecord(&s.links, r.ID.key(), r, deleted)
 	case kindSetting:
-		r := d.setting()
+		r := decodeRecord[Setting](d)
 		if !isCopiedSetting(r.Name) {
 			d.Fail()
 			return
 		}
 		changeRecord(&s.settings, []byte(r.Name), r, deleted)
 	case kindExchange:
-		s.changeExchangeDefinition(d.exchange(), deleted)
+		s.changeExchangeDefinition(decodeRecord[Exchange](d), deleted)
 	case kindQueue:
-		r := d.queue()
-		r.Redeclared, r.PausedMs = d.Uint(), d.Int()
-		if d.More() {
-			r.Former = d.former()
-		}
+		r := new(Queue)
+		d.Decode(r.definitionLayout)
 		s.changeQueueDefinition(r, deleted)
 	case kindBinding:
 		if deleted {
-			s.unbind(d.binding())
+			s.unbind(decodeRecord[Binding](d))
 		} else {
-			s.bind(d.binding())
+			s.bind(decodeRecord[Binding](d))
 		}
 	case kindTrash:
-		s.changeTrashDefinition(d.trashEntry(), deleted)
+		s.changeTrashDefinition(decodeRecord[TrashEntry](d), deleted)
 	default:
 		d.Fail()
 	}

@@ -107,7 +107,7 @@ func DefinitionChanges(from, to *View) []byte {
 // appendBindingsTo appends the bindings of a queue that was transient. Their records may not have changed, but were not copied.
 func (v *View) appendBindingsTo(dst []byte, q *Queue) []byte {
 	for b := range v.BindingsToQueue(q.VHost, q.Name) {
-		dst = appendDefinition(dst, kindBinding, false, b.appendTo(nil))
+		dst = appendDefinition(dst, kindBinding, false, encodeRecord(b))
 	}
 	return dst
 }
@@ -159,11 +159,7 @@ func (v *View) encodeDefinition(value any) []byte {
 		if r.Owner != 0 {
 			return nil
 		}
-		encoded := fields.AppendInt(fields.AppendUint(r.appendTo(nil), r.Redeclared), r.PausedMs)
-		if len(r.Former) == 0 { // the form of the last release
-			return encoded
-		}
-		return appendFormer(encoded, r.Former)
+		return fields.Encode(nil, r.definitionLayout)
 	case *Binding:
 		if !r.ToExchange && v.isTransientQueue(r.VHost, r.Destination) {
 			return nil
@@ -173,20 +169,32 @@ func (v *View) encodeDefinition(value any) []byte {
 		if x.Name != "" { // the default exchange's Version dates its vhost; see VHostIsNewer
 			x.Version = 0
 		}
-		return x.appendTo(nil)
+		return encodeRecord(&x)
 	case *Link:
 		unassigned := *r
 		unassigned.Owner = 0
-		return unassigned.appendTo(nil)
+		return encodeRecord(&unassigned)
 	case *Setting:
 		if !isCopiedSetting(r.Name) {
 			return nil
 		}
 	}
-	return value.(record).appendTo(nil)
+	return encodeRecord(value.(record))
 }
 
 func (v *View) isTransientQueue(vhost, name string) bool {
 	q := v.Queue(vhost, name)
 	return q == nil || q.Owner != 0
+}
+
+// definitionLayout has all fields of a queue, of which a snapshot keeps some in tables of their own.
+func (q *Queue) definitionLayout(c *fields.Codec) {
+	q.layout(c)
+	q.redeclaredLayout(c)
+	q.pausedLayout(c)
+
+	// Without former declarations, this is the form of the last release.
+	if len(q.Former) > 0 || c.IsDecoding() && c.More() {
+		q.formerLayout(c)
+	}
 }

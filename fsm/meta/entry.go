@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"warren/internal/fields"
-	"warren/mq"
 )
 
 // An entry of the metadata log:
@@ -132,12 +131,16 @@ func (ExchangeDeclareWithQueue) code() opcode { return opDeclareWithQueue }
 func AppendOps(dst []byte, ops ...Op) []byte {
 	var payload []byte
 	for _, op := range ops {
-		payload = op.appendTo(payload[:0])
+		payload = appendPayload(payload[:0], op)
 		dst = append(dst, byte(op.code()))
 		dst = fields.AppendUint(dst, uint64(len(payload)))
 		dst = append(dst, payload...)
 	}
 	return dst
+}
+
+func appendPayload(dst []byte, op Op) []byte {
+	return fields.Encode(dst, func(c *fields.Codec) { op.layout(c) })
 }
 
 // ParseOps reads what AppendOps wrote. The leader uses it to validate a peer's operations before proposing
@@ -156,11 +159,13 @@ func parseOps(b []byte, limit int) ([]Op, error) {
 			return nil, fmt.Errorf("operation %d with code %d is cut short", len(ops), code)
 		}
 		at := 1 + size
-		d := decoder{fields.Read(b[at : at+int(n)])}
-		op := d.op(code)
+		op := blankOp(code)
 		if op == nil {
 			return nil, fmt.Errorf("operation %d has unknown code %d", len(ops), code)
 		}
+
+		d := fields.Read(b[at : at+int(n)])
+		d.Decode(func(c *fields.Codec) { op = op.layout(c) })
 		if d.Done() != nil {
 			return nil, fmt.Errorf("operation %d with code %d is malformed", len(ops), code)
 		}
@@ -206,7 +211,7 @@ func OpsFinder(ops []Op) func(entry []byte) int {
 
 // parseEntry decodes a whole entry, so that a malformed one is never partly applied.
 func parseEntry(b []byte) (term uint64, nowMs int64, ops []Op, err error) {
-	d := decoder{fields.Read(b)}
+	d := fields.Read(b)
 	if magic, version := d.Byte(), d.Byte(); magic != entryMagic || version != entryVersion {
 		return 0, 0, nil, fmt.Errorf("entry begins with %#x, version %d", magic, version)
 	}
@@ -218,132 +223,147 @@ func parseEntry(b []byte) (term uint64, nowMs int64, ops []Op, err error) {
 	return term, nowMs, ops, err
 }
 
-func (d *decoder) op(code opcode) Op {
+// blankOp returns the operation into which a payload is decoded, or nil for an unknown code.
+func blankOp(code opcode) Op {
 	switch code {
 	case opClusterInit:
-		return d.clusterInit()
+		return ClusterInit{}
 	case opNodePut:
-		return NodePut{ID: d.nodeID(), Name: d.Text(), Addr: d.Text()}
+		return NodePut{}
 	case opNodeRemove:
-		return NodeRemove{ID: d.nodeID()}
+		return NodeRemove{}
 	case opIncarnationBegin:
-		return IncarnationBegin{Node: d.nodeID()}
+		return IncarnationBegin{}
 	case opIncarnationEnd:
-		return IncarnationEnd{Incarnation: d.incarnationID()}
+		return IncarnationEnd{}
 	case opGroupSet:
-		return GroupSet(*d.group())
-	case opFanoutDeclare:
-		return FanoutDeclare{VHost: d.Text(), Exchange: d.Text(), Owner: d.incarnationID()}
-	case opStreamGroupAdd:
-		return StreamGroupAdd(*d.group())
-	case opSiteChange:
-		return SiteChange{Revision: d.Uint(), Role: SiteRole(d.Text()), Round: d.Uint(), Details: d.Text(), PrimaryIndex: d.Uint()}
-	case opNameBranch:
-		return NameBranch{Name: d.Uint()}
-	case opSkip:
-		return Skip{Known: d.Uint(), KnownRound: d.Uint()}
-	case opSiteStage:
-		return SiteStage{Revision: d.Uint(), Number: d.Uint(), Piece: d.Text()}
+		return GroupSet{}
 	case opSettingPut:
-		return SettingPut(*d.setting())
+		return SettingPut{}
 	case opSettingDelete:
-		return SettingDelete{Name: d.Text()}
+		return SettingDelete{}
+	case opStreamGroupAdd:
+		return StreamGroupAdd{}
+	case opSiteChange:
+		return SiteChange{}
+	case opSiteStage:
+		return SiteStage{}
+	case opNameBranch:
+		return NameBranch{}
+	case opSkip:
+		return Skip{}
 	case opVHostPut:
-		return VHostPut(*d.vhost())
+		return VHostPut{}
 	case opVHostDelete:
-		return VHostDelete{Name: d.Text()}
+		return VHostDelete{}
 	case opUserPut:
-		return UserPut(*d.user())
+		return UserPut{}
 	case opUserDelete:
-		return UserDelete{Name: d.Text()}
+		return UserDelete{}
 	case opPermissionSet:
-		return PermissionSet(*d.permission())
+		return PermissionSet{}
 	case opPermissionClear:
-		return PermissionClear{User: d.Text(), VHost: d.Text()}
+		return PermissionClear{}
 	case opUserAdd:
-		return UserAdd(*d.user())
+		return UserAdd{}
 	case opUserPassword:
-		return UserPassword{Name: d.Text(), PasswordHash: d.Text(), Algorithm: d.Text()}
+		return UserPassword{}
 	case opUserTags:
-		return UserTags{Name: d.Text(), Tags: d.stringList()}
+		return UserTags{}
 	case opTopicSet:
-		return TopicPermissionSet(*d.topicPermission())
+		return TopicPermissionSet{}
 	case opTopicClear:
-		return d.topicPermissionClear()
+		return TopicPermissionClear{}
 	case opPolicySet:
-		return PolicySet{*d.policy()}
+		return PolicySet{}
 	case opPolicyClear:
-		return d.policyClear()
+		return PolicyClear{}
 	case opTracingSet:
-		return d.tracingSet()
+		return TracingSet{}
 	case opPasswordRotate:
-		return d.passwordRotate()
+		return PasswordRotate{}
 	case opOldPasswordPut:
-		return OldPasswordPut{*d.oldPassword()}
+		return OldPasswordPut{}
 	case opExchangeDeclare:
-		return d.exchangeDeclare()
-	case opDeclareWithQueue:
-		return d.exchangeDeclareWithQueue()
-	case opCompactedDeclare:
-		return CompactedQueueDeclare{VHost: d.Text(), Name: d.Text(), Group: mq.GroupID(d.Uint())}
+		return ExchangeDeclare{}
 	case opExchangeDelete:
-		return d.exchangeDelete()
+		return ExchangeDelete{}
 	case opQueueDeclare:
-		return d.queueDeclare()
+		return QueueDeclare{}
 	case opQueueDelete:
-		return QueueDelete{VHost: d.Text(), Name: d.Text(), IfID: d.queueID()}
+		return QueueDelete{}
 	case opBind:
-		return Bind{*d.binding()}
-	case opQueueLeave:
-		return QueueLeave{ID: d.queueID(), To: mq.GroupID(d.Uint())}
-	case opQueueLeaveIf:
-		return QueueLeaveIf{Expected: d.expectedLocation(), To: mq.GroupID(d.Uint())}
-	case opQueueDeleteIf:
-		return QueueDeleteIf{Expected: d.expectedLocation(), ExpiresMs: d.Int()}
-	case opDeleteRedeclared:
-		return QueueDeleteIf{Expected: d.expectedLocation(), ExpiresMs: d.Int(), Redeclared: d.Uint()}
-	case opQueueRedeclare:
-		return QueueRedeclare{ID: d.queueID()}
-	case opQueuePause:
-		return d.queuePause()
-	case opQueueChange:
-		return d.queueChange()
-	case opQueueAccept:
-		return QueueAccept{VHost: d.Text(), Name: d.Text(), Former: d.former()}
-	case opQueueUseFormer:
-		return QueueUseFormer{ID: d.queueID(), Durable: d.Bool(), Args: d.table(), AtMs: d.Int()}
-	case opIfNamesFree:
-		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.stringList(), Count: d.Uint()}
-	case opIfSameExchange:
-		return IfSameExchange{VHost: d.Text(), Name: d.Text(), Version: d.Uint(), Count: d.Uint()}
-	case opIfUninitialized:
-		return IfUninitialized{Count: d.Uint()}
-	case opQueueRelocate:
-		return d.queueRelocate()
+		return Bind{}
 	case opUnbind:
-		return Unbind{*d.binding()}
+		return Unbind{}
+	case opQueueLeave:
+		return QueueLeave{}
+	case opQueueRelocate:
+		return QueueRelocate{}
+	case opQueueLeaveIf:
+		return QueueLeaveIf{}
+	case opQueueDeleteIf:
+		return QueueDeleteIf{}
+	case opQueueRedeclare:
+		return QueueRedeclare{}
+	case opDeleteRedeclared:
+		return QueueDeleteIf{Redeclared: 1} // so that its layout has that field
+	case opIfNamesFree:
+		return IfNamesFree{}
+	case opIfSameExchange:
+		return IfSameExchange{}
+	case opIfUninitialized:
+		return IfUninitialized{}
+	case opDeclareWithQueue:
+		return ExchangeDeclareWithQueue{}
+	case opCompactedDeclare:
+		return CompactedQueueDeclare{}
+	case opFanoutDeclare:
+		return FanoutDeclare{}
+	case opQueuePause:
+		return QueuePause{}
 	case opReserve:
-		return Reserve{Owner: d.incarnationID(), Number: d.Uint()}
+		return Reserve{}
 	case opRelease:
-		return d.release()
-	case opAttribution:
-		return Attribution{User: d.Text(), Count: d.Uint()}
-	case opUnrecoverable:
-		return Unrecoverable{Count: d.Uint()}
+		return Release{}
+	case opQueueChange:
+		return QueueChange{}
+	case opQueueAccept:
+		return QueueAccept{}
+	case opQueueUseFormer:
+		return QueueUseFormer{}
+	case opParameterSet:
+		return ParameterSet{}
+	case opParameterClear:
+		return ParameterClear{}
+	case opParameterSwap:
+		return ParameterSwap{}
+	case opLinkAssign:
+		return LinkAssign{}
+	case opLinkSave:
+		return LinkSave{}
+	case opLinkFinish:
+		return LinkFinish{}
+	case opLinkDrop:
+		return LinkDrop{}
 	case opTrashClaim:
-		return TrashClaim{ID: d.trashID(), Joins: d.Bool(), Count: d.Uint()}
+		return TrashClaim{}
 	case opTrashUndo:
-		return TrashUndo{ID: d.trashID(), To: d.Text()}
-	case opTrashBindings:
-		return d.trashAddBindings()
-	case opTrashStop:
-		return TrashStop{ID: d.trashID()}
+		return TrashUndo{}
 	case opTrashErase:
-		return TrashErase{ID: d.trashID(), KeepsOlderSets: d.Bool(), SparesUndo: d.Bool()}
-	case opTrashStreams:
-		return TrashRestoreStreams{ID: d.trashID()}
+		return TrashErase{}
 	case opTrashAmend:
-		return TrashAmend{Queue: d.queueID(), Author: d.Text(), Erases: d.Bool()}
+		return TrashAmend{}
+	case opTrashStop:
+		return TrashStop{}
+	case opTrashStreams:
+		return TrashRestoreStreams{}
+	case opTrashBindings:
+		return TrashAddBindings{}
+	case opAttribution:
+		return Attribution{}
+	case opUnrecoverable:
+		return Unrecoverable{}
 	}
-	return d.linkOp(code)
+	return nil
 }

@@ -17,8 +17,10 @@ type FanoutDeclare struct {
 
 func (FanoutDeclare) code() opcode { return opFanoutDeclare }
 
-func (o FanoutDeclare) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendString(fields.AppendString(dst, o.VHost), o.Exchange), uint64(o.Owner))
+func (o FanoutDeclare) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Exchange)
+	c.Uint(&o.Owner)
+	return o
 }
 
 // FanoutQueues returns the exchange's queues with RoleFanout, oldest first. The caller must not change the slice.

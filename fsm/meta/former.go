@@ -33,29 +33,24 @@ type (
 func (QueueAccept) code() opcode    { return opQueueAccept }
 func (QueueUseFormer) code() opcode { return opQueueUseFormer }
 
-func (o QueueAccept) appendTo(dst []byte) []byte {
-	return appendFormer(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), o.Former)
+func (o QueueAccept) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.List(&o.Former, formerLayout)
+	return o
 }
 
-func (o QueueUseFormer) appendTo(dst []byte) []byte {
-	dst = fields.AppendBool(fields.AppendUint(dst, uint64(o.ID)), o.Durable)
-	return fields.AppendInt(appendTable(dst, o.Args), o.AtMs)
+func (o QueueUseFormer) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Bool(&o.Durable)
+	tableLayout(&o.Args, c)
+	c.Int(&o.AtMs)
+	return o
 }
 
-func appendFormer(dst []byte, all []mq.FormerDeclaration) []byte {
-	dst = fields.AppendUint(dst, uint64(len(all)))
-	for _, f := range all {
-		dst = appendTable(fields.AppendBool(dst, f.Durable), f.Args)
-		dst = fields.AppendInt(fields.AppendInt(dst, f.ReplacedMs), f.LastUsedMs)
-	}
-	return dst
-}
-
-func (d *decoder) former() (all []mq.FormerDeclaration) {
-	for range d.Count() {
-		all = append(all, mq.FormerDeclaration{Durable: d.Bool(), Args: d.table(), ReplacedMs: d.Int(), LastUsedMs: d.Int()})
-	}
-	return all
+func formerLayout(f *mq.FormerDeclaration, c *fields.Codec) {
+	c.Bool(&f.Durable)
+	tableLayout(&f.Args, c)
+	c.Int(&f.ReplacedMs, &f.LastUsedMs)
 }
 
 // FindFormer returns the position in Former of the declaration that is equivalent to the given one, or -1.
@@ -146,21 +141,8 @@ func (v *View) changingQueues() (queues []*Queue) {
 	return queues
 }
 
-func appendChanging(dst []byte, emit func([]byte) []byte, queues []*Queue) []byte {
-	dst = fields.AppendUint(dst, uint64(len(queues)))
-	for _, q := range queues {
-		dst = emit(appendFormer(fields.AppendUint(dst, uint64(q.ID)), q.Former))
-	}
-	return dst
-}
+func (q *Queue) formerLayout(c *fields.Codec) { c.List(&q.Former, formerLayout) }
 
-func (s *State) restoreChanging(d *decoder) {
-	for range d.Count() {
-		q, former := s.queueByID(d.queueID()), d.former()
-		if q == nil || len(former) == 0 {
-			d.Fail()
-			return
-		}
-		q.Former = former // safe: no View shares this record yet
-	}
+func (s *State) restoreChanging(d *fields.Reader) {
+	s.restoreQueueFields(d, (*Queue).formerLayout, func(q *Queue) bool { return len(q.Former) > 0 })
 }

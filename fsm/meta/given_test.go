@@ -16,11 +16,11 @@ func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	originalValues := mq.Table{{Key: "max-length", Value: "5"}}
 	p := &Policy{VHost: "/", Name: "p", Definition: definition, Given: originalValues}
 	olderBuildPolicy := &Policy{VHost: "/", Name: "p", Definition: mq.Table{definition[0], {Key: originalValuesKey, Value: originalValues}, definition[1]}}
-	if !bytes.Equal(p.appendTo(nil), olderBuildPolicy.appendTo(nil)) {
-		t.Errorf("encoding = %q, want %q", p.appendTo(nil), olderBuildPolicy.appendTo(nil))
+	if !bytes.Equal(encodeRecord(p), encodeRecord(olderBuildPolicy)) {
+		t.Errorf("encoding = %q, want %q", encodeRecord(p), encodeRecord(olderBuildPolicy))
 	}
-	d := decoder{fields.Read(p.appendTo(nil))}
-	if got := d.policy(); !reflect.DeepEqual(got, p) {
+	d := fields.Read(encodeRecord(p))
+	if got := decodeRecord[Policy](&d); !reflect.DeepEqual(got, p) {
 		t.Errorf("decoded policy = %+v, want %+v", got, p)
 	}
 }

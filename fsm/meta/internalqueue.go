@@ -29,16 +29,11 @@ type ExchangeDeclareWithQueue struct {
 	Group mq.GroupID
 }
 
-func (o ExchangeDeclareWithQueue) appendTo(dst []byte) []byte {
-	dst = o.ExchangeDeclare.appendTo(dst)
-	return fields.AppendUint(append(dst, byte(o.Role)), uint64(o.Group))
-}
-
-func (d *decoder) exchangeDeclareWithQueue() ExchangeDeclareWithQueue {
-	o := ExchangeDeclareWithQueue{ExchangeDeclare: d.exchangeDeclare(), Role: Role(d.Byte()), Group: mq.GroupID(d.Uint())}
-	if o.Role == ClientQueue || o.Role > RoleDeduplication {
-		d.Fail()
-	}
+func (o ExchangeDeclareWithQueue) layout(c *fields.Codec) Op {
+	o.ExchangeDeclare = o.ExchangeDeclare.layout(c).(ExchangeDeclare)
+	c.Byte(&o.Role)
+	c.Require(o.Role != ClientQueue && o.Role <= RoleDeduplication)
+	c.Uint(&o.Group)
 	return o
 }
 

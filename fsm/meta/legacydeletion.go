@@ -18,12 +18,13 @@ func (o QueueDeleteIf) code() opcode {
 	return opQueueDeleteIf
 }
 
-func (o QueueDeleteIf) appendTo(dst []byte) []byte {
-	dst = fields.AppendInt(appendExpected(dst, o.Expected), o.ExpiresMs)
-	if o.Redeclared != 0 {
-		dst = fields.AppendUint(dst, o.Redeclared)
+func (o QueueDeleteIf) layout(c *fields.Codec) Op {
+	o.Expected.layout(c)
+	c.Int(&o.ExpiresMs)
+	if o.Redeclared != 0 { // see blankOp
+		c.Uint(&o.Redeclared)
 	}
-	return dst
+	return o
 }
 
 func (s *State) queueDeleteIf(op QueueDeleteIf) Result {

@@ -16,7 +16,10 @@ type NameBranch struct{ Name uint64 }
 
 func (NameBranch) code() opcode { return opNameBranch }
 
-func (o NameBranch) appendTo(dst []byte) []byte { return fields.AppendUint(dst, o.Name) }
+func (o NameBranch) layout(c *fields.Codec) Op {
+	c.Uint(&o.Name)
+	return o
+}
 
 // Lineage returns the lineage of the definitions.
 func (v *View) Lineage() lineage.Lineage { return lineageOf(v.settings) }

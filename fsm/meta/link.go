@@ -173,56 +173,40 @@ func (LinkSave) code() opcode   { return opLinkSave }
 func (LinkFinish) code() opcode { return opLinkFinish }
 func (LinkDrop) code() opcode   { return opLinkDrop }
 
-func (id LinkID) key() []byte { return id.appendTo(nil) }
+func (id LinkID) key() []byte { return encodeRecord(&id) }
 
-func (id LinkID) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(fields.AppendString(dst, id.Kind), id.VHost)
-	return fields.AppendString(fields.AppendString(dst, id.Name), id.Upstream)
+func (id *LinkID) layout(c *fields.Codec) { c.Text(&id.Kind, &id.VHost, &id.Name, &id.Upstream) }
+
+func (l *Link) layout(c *fields.Codec) {
+	l.ID.layout(c)
+	c.Uint(&l.Epoch)
+	c.Uint(&l.Owner)
+	c.Text(&l.State)
 }
 
-func (d *decoder) linkID() LinkID {
-	return LinkID{Kind: d.Text(), VHost: d.Text(), Name: d.Text(), Upstream: d.Text()}
+func (o LinkDrop) layout(c *fields.Codec) Op {
+	o.ID.layout(c)
+	c.Uint(&o.Epoch)
+	return o
 }
 
-func (l *Link) appendTo(dst []byte) []byte {
-	return fields.AppendString(LinkAssign{l.ID, l.Epoch, l.Owner}.appendTo(dst), l.State)
+func (o LinkAssign) layout(c *fields.Codec) Op {
+	o.ID.layout(c)
+	c.Uint(&o.Epoch)
+	c.Uint(&o.Owner)
+	return o
 }
 
-func (d *decoder) link() *Link {
-	return &Link{ID: d.linkID(), Epoch: d.Uint(), Owner: d.incarnationID(), State: d.Text()}
+func (o LinkSave) layout(c *fields.Codec) Op {
+	o.ID.layout(c)
+	c.Uint(&o.Epoch)
+	c.Text(&o.State)
+	return o
 }
 
-func (o LinkDrop) appendTo(dst []byte) []byte { return fields.AppendUint(o.ID.appendTo(dst), o.Epoch) }
-
-func (o LinkAssign) appendTo(dst []byte) []byte {
-	return fields.AppendUint(LinkDrop{o.ID, o.Epoch}.appendTo(dst), uint64(o.Owner))
-}
-
-func (o LinkSave) appendTo(dst []byte) []byte {
-	return fields.AppendString(LinkDrop{o.ID, o.Epoch}.appendTo(dst), o.State)
-}
-
-func (o LinkFinish) appendTo(dst []byte) []byte {
-	return fields.AppendString(LinkDrop{o.ID, o.Epoch}.appendTo(dst), o.Expected)
-}
-
-// linkOp reads an operation on parameters or links. It returns nil for an unknown code.
-func (d *decoder) linkOp(code opcode) Op {
-	switch code {
-	case opParameterSet:
-		return ParameterSet{*d.parameter()}
-	case opParameterClear:
-		return ParameterClear{VHost: d.Text(), Component: d.Text(), Name: d.Text()}
-	case opParameterSwap:
-		return ParameterSwap{Parameter: *d.parameter(), Expected: d.Text()}
-	case opLinkAssign:
-		return LinkAssign{ID: d.linkID(), Epoch: d.Uint(), Owner: d.incarnationID()}
-	case opLinkSave:
-		return LinkSave{ID: d.linkID(), Epoch: d.Uint(), State: d.Text()}
-	case opLinkFinish:
-		return LinkFinish{ID: d.linkID(), Epoch: d.Uint(), Expected: d.Text()}
-	case opLinkDrop:
-		return LinkDrop{ID: d.linkID(), Epoch: d.Uint()}
-	}
-	return nil
+func (o LinkFinish) layout(c *fields.Codec) Op {
+	o.ID.layout(c)
+	c.Uint(&o.Epoch)
+	c.Text(&o.Expected)
+	return o
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -251,8 +252,12 @@ func parseNodeIDs(s string) (ids []mq.NodeID) {
 // each elect a leader. The result's Value is whether the group is new.
 type StreamGroupAdd Group
 
-func (StreamGroupAdd) code() opcode                 { return opStreamGroupAdd }
-func (o StreamGroupAdd) appendTo(dst []byte) []byte { return (*Group)(&o).appendTo(dst) }
+func (StreamGroupAdd) code() opcode { return opStreamGroupAdd }
+
+func (o StreamGroupAdd) layout(c *fields.Codec) Op {
+	(*Group)(&o).layout(c)
+	return o
+}
 
 func (s *State) streamGroupAdd(op StreamGroupAdd) Result {
 	if !op.ID.Streams() || len(op.Replicas) == 0 {

@@ -9,7 +9,8 @@ import (
 // exclusive queue needs a case in queueOf of broker/metadata/unlogged.
 type Op interface {
 	code() opcode
-	appendTo(dst []byte) []byte
+	// layout works on a copy of the operation, and returns that.
+	layout(c *fields.Codec) Op
 }
 
 // Operations on the cluster.
@@ -143,149 +144,165 @@ type (
 	Unbind struct{ Binding }
 )
 
-func (o ClusterInit) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, o.ClusterID)
-	dst = fields.AppendUint(dst, uint64(len(o.Groups)))
-	for _, replicas := range o.Groups {
-		dst = appendNodeIDs(dst, replicas)
-	}
-	dst = fields.AppendString(dst, o.DefaultUser)
-	dst = fields.AppendString(dst, o.DefaultPass)
-	return fields.AppendString(dst, o.DefaultVHost)
-}
-
-func (d *decoder) clusterInit() ClusterInit {
-	o := ClusterInit{ClusterID: d.Text()}
-	for range d.Count() {
-		o.Groups = append(o.Groups, d.nodeIDs())
-	}
-	o.DefaultUser, o.DefaultPass, o.DefaultVHost = d.Text(), d.Text(), d.Text()
+func (o ClusterInit) layout(c *fields.Codec) Op {
+	c.Text(&o.ClusterID)
+	c.List(&o.Groups, func(replicas *[]mq.NodeID, c *fields.Codec) { c.Texts(replicas) })
+	c.Text(&o.DefaultUser, &o.DefaultPass, &o.DefaultVHost)
 	return o
 }
 
-func (o NodePut) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendString(fields.AppendString(dst, string(o.ID)), o.Name), o.Addr)
-}
-
-func (o NodeRemove) appendTo(dst []byte) []byte { return fields.AppendString(dst, string(o.ID)) }
-func (o IncarnationBegin) appendTo(dst []byte) []byte {
-	return fields.AppendString(dst, string(o.Node))
-}
-func (o IncarnationEnd) appendTo(dst []byte) []byte {
-	return fields.AppendUint(dst, uint64(o.Incarnation))
-}
-
-func (o GroupSet) appendTo(dst []byte) []byte { return (*Group)(&o).appendTo(dst) }
-
-func (o SettingPut) appendTo(dst []byte) []byte    { return (*Setting)(&o).appendTo(dst) }
-func (o SettingDelete) appendTo(dst []byte) []byte { return fields.AppendString(dst, o.Name) }
-
-func (o VHostPut) appendTo(dst []byte) []byte      { return (*VHost)(&o).appendTo(dst) }
-func (o VHostDelete) appendTo(dst []byte) []byte   { return fields.AppendString(dst, o.Name) }
-func (o UserPut) appendTo(dst []byte) []byte       { return (*User)(&o).appendTo(dst) }
-func (o UserDelete) appendTo(dst []byte) []byte    { return fields.AppendString(dst, o.Name) }
-func (o PermissionSet) appendTo(dst []byte) []byte { return (*Permission)(&o).appendTo(dst) }
-func (o PermissionClear) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendString(dst, o.User), o.VHost)
-}
-
-func (o UserAdd) appendTo(dst []byte) []byte { return (*User)(&o).appendTo(dst) }
-
-func (o UserPassword) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendString(fields.AppendString(dst, o.Name), o.PasswordHash), o.Algorithm)
-}
-
-func (o UserTags) appendTo(dst []byte) []byte {
-	return appendStrings(fields.AppendString(dst, o.Name), o.Tags)
-}
-
-func (o TopicPermissionSet) appendTo(dst []byte) []byte { return (*TopicPermission)(&o).appendTo(dst) }
-
-func (o TopicPermissionClear) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(fields.AppendString(dst, o.User), o.VHost)
-	return appendFlags(fields.AppendString(dst, o.Exchange), o.All)
-}
-
-func (d *decoder) topicPermissionClear() TopicPermissionClear {
-	o := TopicPermissionClear{User: d.Text(), VHost: d.Text(), Exchange: d.Text()}
-	d.flags(&o.All)
+func (o NodePut) layout(c *fields.Codec) Op {
+	c.Text(&o.ID)
+	c.Text(&o.Name, &o.Addr)
 	return o
 }
 
-func (o PolicySet) appendTo(dst []byte) []byte { return o.Policy.appendTo(dst) }
-
-func (o PolicyClear) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), o.Operator)
-}
-
-func (d *decoder) policyClear() PolicyClear {
-	o := PolicyClear{VHost: d.Text(), Name: d.Text()}
-	d.flags(&o.Operator)
+func (o NodeRemove) layout(c *fields.Codec) Op {
+	c.Text(&o.ID)
 	return o
 }
 
-func (o TracingSet) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendString(dst, o.VHost), o.On)
-}
-
-func (d *decoder) tracingSet() TracingSet {
-	o := TracingSet{VHost: d.Text()}
-	d.flags(&o.On)
+func (o IncarnationBegin) layout(c *fields.Codec) Op {
+	c.Text(&o.Node)
 	return o
 }
 
-func (o ExchangeDeclare) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, o.VHost)
-	dst = fields.AppendString(dst, o.Name)
-	dst = fields.AppendString(dst, o.Type)
-	dst = appendFlags(dst, o.Durable, o.AutoDelete, o.Internal)
-	return appendTable(dst, o.Args)
-}
-
-func (d *decoder) exchangeDeclare() ExchangeDeclare {
-	o := ExchangeDeclare{VHost: d.Text(), Name: d.Text(), Type: d.Text()}
-	d.flags(&o.Durable, &o.AutoDelete, &o.Internal)
-	o.Args = d.table()
+func (o IncarnationEnd) layout(c *fields.Codec) Op {
+	c.Uint(&o.Incarnation)
 	return o
 }
 
-func (o ExchangeDelete) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), o.IfUnused)
-}
-
-func (d *decoder) exchangeDelete() ExchangeDelete {
-	o := ExchangeDelete{VHost: d.Text(), Name: d.Text()}
-	d.flags(&o.IfUnused)
+func (o GroupSet) layout(c *fields.Codec) Op {
+	(*Group)(&o).layout(c)
 	return o
 }
 
-func (o QueueDeclare) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, o.VHost)
-	dst = fields.AppendString(dst, o.Name)
-	dst = appendFlags(dst, o.Durable, o.Exclusive, o.AutoDelete)
-	dst = appendTable(dst, o.Args)
-	dst = fields.AppendUint(dst, uint64(o.Group))
-	dst = fields.AppendUint(dst, uint64(o.Owner))
-	return fields.AppendUint(dst, o.OwnerConn)
-}
-
-func (d *decoder) queueDeclare() QueueDeclare {
-	o := QueueDeclare{VHost: d.Text(), Name: d.Text()}
-	d.flags(&o.Durable, &o.Exclusive, &o.AutoDelete)
-	o.Args = d.table()
-	o.Group = mq.GroupID(d.Uint())
-	o.Owner = mq.IncarnationID(d.Uint())
-	o.OwnerConn = d.Uint()
+func (o SettingPut) layout(c *fields.Codec) Op {
+	(*Setting)(&o).layout(c)
 	return o
 }
 
-func (o QueueDelete) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), uint64(o.IfID))
+func (o SettingDelete) layout(c *fields.Codec) Op {
+	c.Text(&o.Name)
+	return o
 }
 
-func (o Bind) appendTo(dst []byte) []byte   { return o.Binding.appendTo(dst) }
-func (o Unbind) appendTo(dst []byte) []byte { return o.Binding.appendTo(dst) }
+func (o VHostPut) layout(c *fields.Codec) Op {
+	(*VHost)(&o).layout(c)
+	return o
+}
+
+func (o VHostDelete) layout(c *fields.Codec) Op {
+	c.Text(&o.Name)
+	return o
+}
+
+func (o UserPut) layout(c *fields.Codec) Op {
+	(*User)(&o).layout(c)
+	return o
+}
+
+func (o UserDelete) layout(c *fields.Codec) Op {
+	c.Text(&o.Name)
+	return o
+}
+
+func (o PermissionSet) layout(c *fields.Codec) Op {
+	(*Permission)(&o).layout(c)
+	return o
+}
+
+func (o PermissionClear) layout(c *fields.Codec) Op {
+	c.Text(&o.User, &o.VHost)
+	return o
+}
+
+func (o UserAdd) layout(c *fields.Codec) Op {
+	(*User)(&o).layout(c)
+	return o
+}
+
+func (o UserPassword) layout(c *fields.Codec) Op {
+	c.Text(&o.Name, &o.PasswordHash, &o.Algorithm)
+	return o
+}
+
+func (o UserTags) layout(c *fields.Codec) Op {
+	c.Text(&o.Name)
+	c.Texts(&o.Tags)
+	return o
+}
+
+func (o TopicPermissionSet) layout(c *fields.Codec) Op {
+	(*TopicPermission)(&o).layout(c)
+	return o
+}
+
+func (o TopicPermissionClear) layout(c *fields.Codec) Op {
+	c.Text(&o.User, &o.VHost, &o.Exchange)
+	c.Flags(&o.All)
+	return o
+}
+
+func (o PolicySet) layout(c *fields.Codec) Op {
+	o.Policy.layout(c)
+	return o
+}
+
+func (o PolicyClear) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Flags(&o.Operator)
+	return o
+}
+
+func (o TracingSet) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost)
+	c.Flags(&o.On)
+	return o
+}
+
+func (o ExchangeDeclare) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name, &o.Type)
+	c.Flags(&o.Durable, &o.AutoDelete, &o.Internal)
+	tableLayout(&o.Args, c)
+	return o
+}
+
+func (o ExchangeDelete) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Flags(&o.IfUnused)
+	return o
+}
+
+func (o QueueDeclare) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Flags(&o.Durable, &o.Exclusive, &o.AutoDelete)
+	tableLayout(&o.Args, c)
+	c.Uint(&o.Group)
+	c.Uint(&o.Owner)
+	c.Uint(&o.OwnerConn)
+	return o
+}
+
+func (o QueueDelete) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Uint(&o.IfID)
+	return o
+}
+
+func (o Bind) layout(c *fields.Codec) Op {
+	o.Binding.layout(c)
+	return o
+}
+
+func (o Unbind) layout(c *fields.Codec) Op {
+	o.Binding.layout(c)
+	return o
+}
 
 func (QueueRedeclare) code() opcode { return opQueueRedeclare }
 
-func (o QueueRedeclare) appendTo(dst []byte) []byte { return fields.AppendUint(dst, uint64(o.ID)) }
+func (o QueueRedeclare) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	return o
+}

@@ -132,21 +132,22 @@ func (ParameterSet) code() opcode   { return opParameterSet }
 func (ParameterClear) code() opcode { return opParameterClear }
 func (ParameterSwap) code() opcode  { return opParameterSwap }
 
-func (p *Parameter) appendTo(dst []byte) []byte {
-	dst = ParameterClear{p.VHost, p.Component, p.Name}.appendTo(dst)
-	return fields.AppendString(fields.AppendString(dst, p.Value), p.User)
+func (p *Parameter) layout(c *fields.Codec) {
+	c.Text(&p.VHost, &p.Component, &p.Name, &p.Value, &p.User)
 }
 
-func (d *decoder) parameter() *Parameter {
-	return &Parameter{VHost: d.Text(), Component: d.Text(), Name: d.Text(), Value: d.Text(), User: d.Text()}
+func (o ParameterSet) layout(c *fields.Codec) Op {
+	o.Parameter.layout(c)
+	return o
 }
 
-func (o ParameterSet) appendTo(dst []byte) []byte { return o.Parameter.appendTo(dst) }
-
-func (o ParameterClear) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendString(fields.AppendString(dst, o.VHost), o.Component), o.Name)
+func (o ParameterClear) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Component, &o.Name)
+	return o
 }
 
-func (o ParameterSwap) appendTo(dst []byte) []byte {
-	return fields.AppendString(o.Parameter.appendTo(dst), o.Expected)
+func (o ParameterSwap) layout(c *fields.Codec) Op {
+	o.Parameter.layout(c)
+	c.Text(&o.Expected)
+	return o
 }

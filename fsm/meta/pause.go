@@ -17,13 +17,9 @@ type QueuePause struct {
 
 func (QueuePause) code() opcode { return opQueuePause }
 
-func (o QueuePause) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), o.Paused)
-}
-
-func (d *decoder) queuePause() QueuePause {
-	o := QueuePause{VHost: d.Text(), Name: d.Text()}
-	d.flags(&o.Paused)
+func (o QueuePause) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Flags(&o.Paused)
 	return o
 }
 
@@ -71,21 +67,8 @@ func (v *View) pausedQueues() (queues []*Queue) {
 	return queues
 }
 
-func appendPaused(dst []byte, queues []*Queue) []byte {
-	dst = fields.AppendUint(dst, uint64(len(queues)))
-	for _, q := range queues {
-		dst = fields.AppendInt(fields.AppendUint(dst, uint64(q.ID)), q.PausedMs)
-	}
-	return dst
-}
+func (q *Queue) pausedLayout(c *fields.Codec) { c.Int(&q.PausedMs) }
 
-func (s *State) restorePaused(d *decoder) {
-	for range d.Count() {
-		q, ms := s.queueByID(d.queueID()), d.Int()
-		if q == nil || ms <= 0 {
-			d.Fail()
-			return
-		}
-		q.PausedMs = ms // safe: no View shares this record yet
-	}
+func (s *State) restorePaused(d *fields.Reader) {
+	s.restoreQueueFields(d, (*Queue).pausedLayout, func(q *Queue) bool { return q.PausedMs > 0 })
 }

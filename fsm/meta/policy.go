@@ -2,7 +2,6 @@ package meta
 
 import (
 	"bytes"
-	"encoding/binary"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -38,30 +37,24 @@ type Policy struct {
 	hasQueueOnlyKeys, hasStreamOnlyKeys bool
 }
 
-func (p *Policy) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, p.VHost)
-	dst = fields.AppendString(dst, p.Name)
-	dst = appendFlags(dst, p.Operator)
-	dst = fields.AppendString(dst, p.Pattern)
-	dst = fields.AppendString(dst, p.ApplyTo)
-	dst = binary.AppendVarint(dst, p.Priority)
-	if len(p.Given) > 0 { // sorted, to match the snapshot of a build that treats the annotation as a plain key
-		return appendTable(dst, sortedArgs(WithGiven(p.Definition, p.Given)))
-	}
-	return appendTable(dst, p.Definition)
-}
+func (p *Policy) layout(c *fields.Codec) {
+	c.Text(&p.VHost, &p.Name)
+	c.Flags(&p.Operator)
+	c.Text(&p.Pattern, &p.ApplyTo)
+	c.Int(&p.Priority)
 
-func (d *decoder) policy() *Policy {
-	p := &Policy{VHost: d.Text(), Name: d.Text()}
-	d.flags(&p.Operator)
-	p.Pattern, p.ApplyTo = d.Text(), d.Text()
-	p.Priority = d.Int()
-	p.Definition, p.Given = CutGiven(sortedArgs(d.table()))
-	return p
+	table := p.Definition
+	if len(p.Given) > 0 { // sorted, to match the snapshot of a build that treats the annotation as a plain key
+		table = sortedArgs(WithGiven(p.Definition, p.Given))
+	}
+	tableLayout(&table, c)
+	if c.IsDecoding() {
+		p.Definition, p.Given = CutGiven(sortedArgs(table))
+	}
 }
 
 func policyPrefix(vhost string, operator bool) []byte {
-	return appendFlags(fields.AppendString(nil, vhost), operator)
+	return fields.AppendBool(fields.AppendString(nil, vhost), operator)
 }
 
 func policyKey(vhost string, operator bool, name string) []byte {
@@ -77,7 +70,7 @@ func (s *State) policySet(op PolicySet) Result {
 	}
 	p := op.Policy
 	old, existed := s.policies.get(policyKey(p.VHost, p.Operator, p.Name))
-	if existed && bytes.Equal(old.appendTo(nil), p.appendTo(nil)) {
+	if existed && bytes.Equal(encodeRecord(old), encodeRecord(&p)) {
 		return Result{Value: false}
 	}
 	s.putPolicy(&p)

@@ -26,13 +26,12 @@ type QueueChange struct {
 
 func (QueueChange) code() opcode { return opQueueChange }
 
-func (o QueueChange) appendTo(dst []byte) []byte {
-	dst = appendTable(fields.AppendUint(dst, uint64(o.ID)), o.Was)
-	return fields.AppendBool(appendTable(dst, o.Args), o.MadeDurable)
-}
-
-func (d *decoder) queueChange() QueueChange {
-	return QueueChange{ID: d.queueID(), Was: d.table(), Args: d.table(), MadeDurable: d.Bool()}
+func (o QueueChange) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	tableLayout(&o.Was, c)
+	tableLayout(&o.Args, c)
+	c.Bool(&o.MadeDurable)
+	return o
 }
 
 func (s *State) queueChange(op QueueChange) Result {

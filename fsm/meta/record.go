@@ -124,154 +124,106 @@ type nodeIncarnation struct {
 	ID   mq.IncarnationID
 }
 
-func (v *VHost) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, v.Name)
-	dst = fields.AppendString(dst, v.Description)
-	dst = appendStrings(dst, v.Tags)
-	return fields.AppendString(dst, v.DefaultQueueType)
+func (v *VHost) layout(c *fields.Codec) {
+	c.Text(&v.Name, &v.Description)
+	c.Texts(&v.Tags)
+	c.Text(&v.DefaultQueueType)
 }
 
-func (d *decoder) vhost() *VHost {
-	return &VHost{Name: d.Text(), Description: d.Text(), Tags: d.stringList(), DefaultQueueType: d.Text()}
+func (u *User) layout(c *fields.Codec) {
+	c.Text(&u.Name, &u.PasswordHash, &u.Algorithm)
+	c.Texts(&u.Tags)
 }
 
-func (u *User) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, u.Name)
-	dst = fields.AppendString(dst, u.PasswordHash)
-	dst = fields.AppendString(dst, u.Algorithm)
-	return appendStrings(dst, u.Tags)
+func (p *Permission) layout(c *fields.Codec) {
+	c.Text(&p.User, &p.VHost, &p.Configure, &p.Write, &p.Read)
 }
 
-func (d *decoder) user() *User {
-	return &User{Name: d.Text(), PasswordHash: d.Text(), Algorithm: d.Text(), Tags: d.stringList()}
-}
+func (x *Exchange) layout(c *fields.Codec) {
+	c.Text(&x.VHost, &x.Name, &x.Type)
+	c.Flags(&x.Durable, &x.AutoDelete, &x.Internal)
+	tableLayout(&x.Args, c)
+	c.Uint(&x.Version)
 
-func (p *Permission) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, p.User)
-	dst = fields.AppendString(dst, p.VHost)
-	dst = fields.AppendString(dst, p.Configure)
-	dst = fields.AppendString(dst, p.Write)
-	return fields.AppendString(dst, p.Read)
-}
-
-func (d *decoder) permission() *Permission {
-	return &Permission{User: d.Text(), VHost: d.Text(), Configure: d.Text(), Write: d.Text(), Read: d.Text()}
-}
-
-func (x *Exchange) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, x.VHost)
-	dst = fields.AppendString(dst, x.Name)
-	dst = fields.AppendString(dst, x.Type)
-	dst = appendFlags(dst, x.Durable, x.AutoDelete, x.Internal)
-	dst = appendTable(dst, x.Args)
-	return fields.AppendUint(dst, x.Version)
-}
-
-func (d *decoder) exchange() *Exchange {
-	x := &Exchange{VHost: d.Text(), Name: d.Text(), Type: d.Text(), bindings: newBindingSet()}
-	d.flags(&x.Durable, &x.AutoDelete, &x.Internal)
-	x.Args = d.table()
-	x.Version = d.Uint()
-	return x
-}
-
-func (q *Queue) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(dst, uint64(q.ID))
-	dst = fields.AppendString(dst, q.VHost)
-	dst = fields.AppendString(dst, q.Name)
-	// The flags for Role, Leaving and Arrived are 0 in older records. No flag is free, so the later roles set two.
-	compacted, fanout := q.Role == RoleCompacted, q.Role == RoleFanout
-	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed || compacted, q.Role == RoleRecentHistory || compacted || fanout, q.Role == RoleDeduplication || fanout, q.Leaving != nil, q.Arrived != 0)
-	dst = appendTable(dst, q.Args)
-	dst = fields.AppendUint(dst, uint64(q.Group))
-	dst = fields.AppendUint(dst, uint64(q.Owner))
-	dst = fields.AppendUint(dst, q.OwnerConn)
-	if l := q.Leaving; l != nil {
-		dst = fields.AppendUint(fields.AppendUint(dst, uint64(l.To)), l.Attempt)
+	if c.IsDecoding() {
+		x.bindings = newBindingSet()
 	}
-	if q.Arrived != 0 {
-		dst = fields.AppendUint(dst, q.Arrived)
-	}
-	return dst
 }
 
-func (d *decoder) queue() *Queue {
-	q := &Queue{ID: mq.QueueID(d.Uint()), VHost: d.Text(), Name: d.Text()}
-	var delayed, recentHistory, deduplication, relocating, relocated bool
-	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &relocating, &relocated)
+func (q *Queue) layout(c *fields.Codec) {
+	c.Uint(&q.ID)
+	c.Text(&q.VHost, &q.Name)
+
+	// No flag is free, so the later roles set two.
+	delayed := q.Role == RoleDelayed || q.Role == RoleCompacted
+	recentHistory := q.Role == RoleRecentHistory || q.Role == RoleCompacted || q.Role == RoleFanout
+	deduplication := q.Role == RoleDeduplication || q.Role == RoleFanout
+	isLeaving, hasArrived := q.Leaving != nil, q.Arrived != 0
+	c.Flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &isLeaving, &hasArrived)
+	if c.IsDecoding() {
+		q.Role = roleOf(delayed, recentHistory, deduplication)
+	}
+
+	tableLayout(&q.Args, c)
+	c.Uint(&q.Group)
+	c.Uint(&q.Owner)
+	c.Uint(&q.OwnerConn)
+
+	if isLeaving && c.IsDecoding() {
+		q.Leaving = new(Leaving)
+	}
+	if isLeaving {
+		c.Uint(&q.Leaving.To)
+		c.Uint(&q.Leaving.Attempt)
+	}
+	if hasArrived {
+		c.Uint(&q.Arrived)
+	}
+}
+
+func roleOf(delayed, recentHistory, deduplication bool) Role {
 	switch {
 	case delayed && recentHistory:
-		q.Role = RoleCompacted
+		return RoleCompacted
 	case delayed:
-		q.Role = RoleDelayed
+		return RoleDelayed
 	case recentHistory && deduplication:
-		q.Role = RoleFanout
+		return RoleFanout
 	case recentHistory:
-		q.Role = RoleRecentHistory
+		return RoleRecentHistory
 	case deduplication:
-		q.Role = RoleDeduplication
+		return RoleDeduplication
 	}
-	q.Args = d.table()
-	q.Group = mq.GroupID(d.Uint())
-	q.Owner = mq.IncarnationID(d.Uint())
-	q.OwnerConn = d.Uint()
-	if relocating {
-		q.Leaving = &Leaving{To: mq.GroupID(d.Uint()), Attempt: d.Uint()}
+	return ClientQueue
+}
+
+func (b *Binding) layout(c *fields.Codec) {
+	c.Text(&b.VHost, &b.Source, &b.Destination)
+	c.Flags(&b.ToExchange)
+	c.Text(&b.Key)
+	tableLayout(&b.Args, c)
+
+	if c.IsDecoding() {
+		b.Args = sortedArgs(b.Args)
 	}
-	if relocated {
-		q.Arrived = d.Uint()
-	}
-	return q
 }
 
-func (b *Binding) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, b.VHost)
-	dst = fields.AppendString(dst, b.Source)
-	dst = fields.AppendString(dst, b.Destination)
-	dst = appendFlags(dst, b.ToExchange)
-	dst = fields.AppendString(dst, b.Key)
-	return appendTable(dst, b.Args)
+func (n *Node) layout(c *fields.Codec) {
+	c.Uint(&n.Number)
+	c.Text(&n.ID)
+	c.Text(&n.Name, &n.Addr)
 }
 
-func (d *decoder) binding() *Binding {
-	b := &Binding{VHost: d.Text(), Source: d.Text(), Destination: d.Text()}
-	d.flags(&b.ToExchange)
-	b.Key = d.Text()
-	b.Args = sortedArgs(d.table())
-	return b
+func (g *Group) layout(c *fields.Codec) {
+	c.Uint(&g.ID)
+	c.Texts(&g.Replicas)
 }
 
-func (n *Node) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(dst, uint64(n.Number))
-	dst = fields.AppendString(dst, string(n.ID))
-	dst = fields.AppendString(dst, n.Name)
-	return fields.AppendString(dst, n.Addr)
-}
+func (s *Setting) layout(c *fields.Codec) { c.Text(&s.Name, &s.Value) }
 
-func (d *decoder) node() *Node {
-	return &Node{Number: uint32(d.Uint()), ID: mq.NodeID(d.Text()), Name: d.Text(), Addr: d.Text()}
-}
-
-func (g *Group) appendTo(dst []byte) []byte {
-	return appendNodeIDs(fields.AppendUint(dst, uint64(g.ID)), g.Replicas)
-}
-
-func (d *decoder) group() *Group {
-	return &Group{ID: mq.GroupID(d.Uint()), Replicas: d.nodeIDs()}
-}
-
-func (s *Setting) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendString(dst, s.Name), s.Value)
-}
-
-func (d *decoder) setting() *Setting { return &Setting{Name: d.Text(), Value: d.Text()} }
-
-func (s *nodeIncarnation) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendString(dst, string(s.Node)), uint64(s.ID))
-}
-
-func (d *decoder) nodeIncarnation() *nodeIncarnation {
-	return &nodeIncarnation{Node: mq.NodeID(d.Text()), ID: mq.IncarnationID(d.Uint())}
+func (s *nodeIncarnation) layout(c *fields.Codec) {
+	c.Text(&s.Node)
+	c.Uint(&s.ID)
 }
 
 // DeclaredAt returns the metadata index at which a queue was declared. If a View at or after that index lacks

@@ -47,17 +47,16 @@ type (
 func (QueueLeave) code() opcode    { return opQueueLeave }
 func (QueueRelocate) code() opcode { return opQueueRelocate }
 
-func (o QueueLeave) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), uint64(o.To))
+func (o QueueLeave) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Uint(&o.To)
+	return o
 }
 
-func (o QueueRelocate) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), o.Attempt), o.Abort)
-}
-
-func (d *decoder) queueRelocate() QueueRelocate {
-	o := QueueRelocate{ID: d.queueID(), Attempt: d.Uint()}
-	d.flags(&o.Abort)
+func (o QueueRelocate) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Uint(&o.Attempt)
+	c.Flags(&o.Abort)
 	return o
 }
 
@@ -200,16 +199,16 @@ func (q *Queue) location() Expected { return Expected{q.ID, q.Group, q.Arrived} 
 
 func (QueueLeaveIf) code() opcode { return opQueueLeaveIf }
 
-func (o QueueLeaveIf) appendTo(dst []byte) []byte {
-	return fields.AppendUint(appendExpected(dst, o.Expected), uint64(o.To))
+func (o QueueLeaveIf) layout(c *fields.Codec) Op {
+	o.Expected.layout(c)
+	c.Uint(&o.To)
+	return o
 }
 
-func appendExpected(dst []byte, e Expected) []byte {
-	return fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, uint64(e.ID)), uint64(e.Group)), e.Arrived)
-}
-
-func (d *decoder) expectedLocation() Expected {
-	return Expected{ID: d.queueID(), Group: mq.GroupID(d.Uint()), Arrived: d.Uint()}
+func (e *Expected) layout(c *fields.Codec) {
+	c.Uint(&e.ID)
+	c.Uint(&e.Group)
+	c.Uint(&e.Arrived)
 }
 
 func (s *State) queueLeaveIf(op QueueLeaveIf) Result {

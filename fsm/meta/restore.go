@@ -31,8 +31,10 @@ type Skip struct {
 }
 
 func (Skip) code() opcode { return opSkip }
-func (o Skip) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendUint(dst, o.Known), o.KnownRound)
+
+func (o Skip) layout(c *fields.Codec) Op {
+	c.Uint(&o.Known, &o.KnownRound)
+	return o
 }
 
 // skipped is the record of a Skip.

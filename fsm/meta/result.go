@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -54,76 +55,76 @@ const (
 
 // AppendResults appends results in a form that ParseResults reads.
 func AppendResults(dst []byte, results []Result) []byte {
-	dst = fields.AppendUint(dst, uint64(len(results)))
-	for i := range results {
-		dst = results[i].appendTo(dst)
-	}
-	return dst
+	return fields.Encode(dst, func(c *fields.Codec) { c.List(&results, (*Result).layout) })
 }
 
-func (r *Result) appendTo(dst []byte) []byte {
+func (r *Result) kind() byte {
 	if r.Stale {
-		return append(dst, resultStale)
+		return resultStale
 	}
 	if r.Err != nil {
-		dst = fields.AppendUint(append(dst, resultErr), uint64(r.Err.Code))
-		dst = appendFlags(dst, r.Err.ChannelOnly)
-		return fields.AppendString(dst, r.Err.Text)
+		return resultErr
 	}
-	switch v := r.Value.(type) {
+
+	switch r.Value.(type) {
 	case nil:
-		return append(dst, resultNone)
+		return resultNone
 	case Declared:
-		return v.Queue.appendTo(appendFlags(append(dst, resultDeclared), v.Created))
+		return resultDeclared
 	case mq.IncarnationID:
-		return fields.AppendUint(append(dst, resultIncarnation), uint64(v))
+		return resultIncarnation
 	case uint32:
-		return fields.AppendUint(append(dst, resultNumber), uint64(v))
+		return resultNumber
 	case bool:
-		return appendFlags(append(dst, resultBool), v)
+		return resultBool
+	}
+	panic(fmt.Sprintf("meta: a result holds %T", r.Value))
+}
+
+func (r *Result) layout(c *fields.Codec) {
+	kind, decoded := r.kind(), Result{}
+	switch c.Byte(&kind); kind {
+	case resultStale:
+		decoded.Stale = true
+	case resultErr:
+		decoded.Err = cmp.Or(r.Err, new(mq.Error))
+		c.Uint(&decoded.Err.Code)
+		c.Flags(&decoded.Err.ChannelOnly)
+		c.Text(&decoded.Err.Text)
+	case resultDeclared:
+		v, _ := r.Value.(Declared)
+		v.Queue = cmp.Or(v.Queue, new(Queue))
+		c.Flags(&v.Created)
+		v.Queue.layout(c)
+		decoded.Value = v
+	case resultIncarnation:
+		v, _ := r.Value.(mq.IncarnationID)
+		c.Uint(&v)
+		decoded.Value = v
+	case resultNumber:
+		v, _ := r.Value.(uint32)
+		c.Uint(&v)
+		decoded.Value = v
+	case resultBool:
+		v, _ := r.Value.(bool)
+		c.Flags(&v)
+		decoded.Value = v
 	default:
-		panic(fmt.Sprintf("meta: a result holds %T", v))
+		c.Require(kind == resultNone)
+	}
+
+	if c.IsDecoding() {
+		*r = decoded
 	}
 }
 
 // ParseResults reads what AppendResults wrote.
 func ParseResults(b []byte) ([]Result, error) {
-	d := decoder{fields.Read(b)}
-	results := make([]Result, 0, d.Count())
-	for range cap(results) {
-		results = append(results, d.result())
-	}
+	var results []Result
+	d := fields.Read(b)
+	d.Decode(func(c *fields.Codec) { c.List(&results, (*Result).layout) })
 	if d.Done() != nil {
 		return nil, fmt.Errorf("%d bytes of results are malformed", len(b))
 	}
 	return results, nil
-}
-
-func (d *decoder) result() Result {
-	switch d.Byte() {
-	case resultNone:
-		return Result{}
-	case resultStale:
-		return Result{Stale: true}
-	case resultErr:
-		e := &mq.Error{Code: mq.Code(d.Uint())}
-		d.flags(&e.ChannelOnly)
-		e.Text = d.Text()
-		return Result{Err: e}
-	case resultDeclared:
-		var v Declared
-		d.flags(&v.Created)
-		v.Queue = d.queue()
-		return Result{Value: v}
-	case resultIncarnation:
-		return Result{Value: d.incarnationID()}
-	case resultNumber:
-		return Result{Value: uint32(d.Uint())}
-	case resultBool:
-		var v bool
-		d.flags(&v)
-		return Result{Value: v}
-	}
-	d.Fail()
-	return Result{}
 }

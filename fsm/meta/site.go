@@ -131,14 +131,19 @@ type (
 func (SiteStage) code() opcode  { return opSiteStage }
 func (SiteChange) code() opcode { return opSiteChange }
 
-func (o SiteStage) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendUint(fields.AppendUint(dst, o.Revision), o.Number), o.Piece)
+func (o SiteStage) layout(c *fields.Codec) Op {
+	c.Uint(&o.Revision, &o.Number)
+	c.Text(&o.Piece)
+	return o
 }
 
-func (o SiteChange) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(fields.AppendUint(dst, o.Revision), string(o.Role))
-	dst = fields.AppendString(fields.AppendUint(dst, o.Round), o.Details)
-	return fields.AppendUint(dst, o.PrimaryIndex)
+func (o SiteChange) layout(c *fields.Codec) Op {
+	c.Uint(&o.Revision)
+	c.Text(&o.Role)
+	c.Uint(&o.Round)
+	c.Text(&o.Details)
+	c.Uint(&o.PrimaryIndex)
+	return o
 }
 
 func (s *State) siteStage(op SiteStage) Result {

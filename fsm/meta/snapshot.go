@@ -9,6 +9,7 @@ import (
 
 	"warren/internal/cow"
 	"warren/internal/fields"
+	"warren/mq"
 )
 
 // The snapshot format:
@@ -29,9 +30,6 @@ const (
 	snapshotMagic   = 0xB5
 	snapshotVersion = 8
 )
-
-// record is an element of a snapshot table.
-type record interface{ appendTo(dst []byte) []byte }
 
 // AppendTo appends a snapshot of the view. Equal logs give equal bytes.
 func (v *View) AppendTo(dst []byte) []byte { return v.encode(dst, func(b []byte) []byte { return b }) }
@@ -69,21 +67,40 @@ func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	dst = appendRecords(dst, emit, v.policies)
 	dst = appendRecords(dst, emit, v.tracing)
 	dst = appendRecords(dst, emit, v.oldPasswords)
-	dst = appendRedeclared(dst, v.redeclaredQueues())
+	dst = appendQueueFields(dst, emit, v.redeclaredQueues(), (*Queue).redeclaredLayout)
 	dst = appendRecords(dst, emit, v.parameters)
 	dst = appendRecords(dst, emit, v.links)
-	dst = appendPaused(dst, v.pausedQueues())
+	dst = appendQueueFields(dst, emit, v.pausedQueues(), (*Queue).pausedLayout)
 	dst = appendRecords(dst, emit, v.trash)
-	return appendChanging(dst, emit, v.changingQueues())
+	return appendQueueFields(dst, emit, v.changingQueues(), (*Queue).formerLayout)
 }
 
-func appendRedeclared(dst []byte, queues []*Queue) []byte {
+// appendQueueFields appends a table with the fields of some queues that the layout of a Queue lacks.
+func appendQueueFields(dst []byte, emit func([]byte) []byte, queues []*Queue, layout func(*Queue, *fields.Codec)) []byte {
 	dst = fields.AppendUint(dst, uint64(len(queues)))
 	for _, q := range queues {
-		dst = fields.AppendUint(fields.AppendUint(dst, uint64(q.ID)), q.Redeclared)
+		dst = emit(fields.Encode(fields.AppendUint(dst, uint64(q.ID)), func(c *fields.Codec) { layout(q, c) }))
 	}
 	return dst
 }
+
+// restoreQueueFields changes the records in place. That is safe because no View shares them yet.
+func (s *State) restoreQueueFields(d *fields.Reader, layout func(*Queue, *fields.Codec), isValid func(*Queue) bool) {
+	for range d.Count() {
+		q := s.queueByID(mq.QueueID(d.Uint()))
+		if q == nil {
+			d.Fail()
+			return
+		}
+
+		d.Decode(func(c *fields.Codec) {
+			layout(q, c)
+			c.Require(isValid(q))
+		})
+	}
+}
+
+func (q *Queue) redeclaredLayout(c *fields.Codec) { c.Uint(&q.Redeclared) }
 
 // redeclaredQueues returns the queues whose Redeclared field is nonzero. Snapshots store that field in a
 // separate table, because the queue record has no free flag bit for it.
@@ -96,16 +113,8 @@ func (v *View) redeclaredQueues() (queues []*Queue) {
 	return queues
 }
 
-// restoreRedeclared reads the table of Queue.Redeclared values.
-func (s *State) restoreRedeclared(d *decoder) {
-	for range d.Count() {
-		q, index := s.queueByID(d.queueID()), d.Uint()
-		if q == nil {
-			d.Fail()
-			return
-		}
-		q.Redeclared = index // safe: no View shares this record yet
-	}
+func (s *State) restoreRedeclared(d *fields.Reader) {
+	s.restoreQueueFields(d, (*Queue).redeclaredLayout, func(*Queue) bool { return true })
 }
 
 // DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared.
@@ -124,7 +133,7 @@ func (s *State) Hash() uint64 { return s.View().Hash() }
 
 // Restore replaces the state with a snapshot written by AppendTo. On error the state is unchanged.
 func (s *State) Restore(b []byte) error {
-	d := decoder{fields.Read(b)}
+	d := fields.Read(b)
 	magic, version := d.Byte(), d.Byte()
 	if magic != snapshotMagic || version < 1 || version > snapshotVersion {
 		return fmt.Errorf("metadata snapshot begins with %#x, version %d", magic, version)
@@ -135,24 +144,24 @@ func (s *State) Restore(b []byte) error {
 	restored.nowMs = d.Int()
 	restored.clusterID = d.Text()
 	restored.lastNodeNumber = uint32(d.Uint())
-	restoreRecords(&d, (*decoder).vhost, func(v *VHost) { restored.vhosts.put([]byte(v.Name), v) })
-	restoreRecords(&d, (*decoder).user, func(u *User) { restored.users.put([]byte(u.Name), u) })
-	restoreRecords(&d, (*decoder).permission, func(p *Permission) { restored.permissions.put(permissionKey(p.User, p.VHost), p) })
-	restoreRecords(&d, (*decoder).exchange, func(x *Exchange) { restored.exchanges.put(nameKey(x.VHost, x.Name), x) })
-	restoreRecords(&d, (*decoder).queue, restored.indexQueue)
-	restoreRecords(&d, (*decoder).binding, func(b *Binding) {
+	restoreRecords(&d, func(v *VHost) { restored.vhosts.put([]byte(v.Name), v) })
+	restoreRecords(&d, func(u *User) { restored.users.put([]byte(u.Name), u) })
+	restoreRecords(&d, func(p *Permission) { restored.permissions.put(permissionKey(p.User, p.VHost), p) })
+	restoreRecords(&d, func(x *Exchange) { restored.exchanges.put(nameKey(x.VHost, x.Name), x) })
+	restoreRecords(&d, restored.indexQueue)
+	restoreRecords(&d, func(b *Binding) {
 		restored.indexBinding(b)
 		if x, ok := restored.exchanges.get(nameKey(b.VHost, b.Source)); ok {
 			cow.Of(&x.bindings).Put(restored.edit, b)
 		}
 	})
-	restoreRecords(&d, (*decoder).node, func(x *Node) { restored.nodes.put([]byte(x.ID), x) })
-	restoreRecords(&d, (*decoder).nodeIncarnation, func(x *nodeIncarnation) {
+	restoreRecords(&d, func(x *Node) { restored.nodes.put([]byte(x.ID), x) })
+	restoreRecords(&d, func(x *nodeIncarnation) {
 		restored.incarnations.put([]byte(x.Node), x)
 		restored.incarnationIDs.put(numberKey(uint64(x.ID)), x)
 	})
-	restoreRecords(&d, (*decoder).group, func(g *Group) { restored.groups.put(numberKey(uint64(g.ID)), g) })
-	restoreRecords(&d, (*decoder).setting, func(x *Setting) { restored.settings.put([]byte(x.Name), x) })
+	restoreRecords(&d, func(g *Group) { restored.groups.put(numberKey(uint64(g.ID)), g) })
+	restoreRecords(&d, func(x *Setting) { restored.settings.put([]byte(x.Name), x) })
 	for _, restoreTables := range tablesSinceVersion2[:version-1] {
 		restoreTables(restored, &d)
 	}
@@ -164,7 +173,7 @@ func (s *State) Restore(b []byte) error {
 }
 
 // tablesSinceVersion2 has the reader of the tables that each version has added.
-var tablesSinceVersion2 = [snapshotVersion - 1]func(*State, *decoder){
+var tablesSinceVersion2 = [snapshotVersion - 1]func(*State, *fields.Reader){
 	(*State).restoreVersion2Tables,
 	(*State).restoreOldPasswords,
 	(*State).restoreRedeclared,
@@ -174,28 +183,28 @@ var tablesSinceVersion2 = [snapshotVersion - 1]func(*State, *decoder){
 	(*State).restoreChanging,
 }
 
-func (s *State) restoreOldPasswords(d *decoder) {
-	restoreRecords(d, (*decoder).oldPassword, func(p *OldPassword) { s.oldPasswords.put([]byte(p.User), p) })
+func (s *State) restoreOldPasswords(d *fields.Reader) {
+	restoreRecords(d, func(p *OldPassword) { s.oldPasswords.put([]byte(p.User), p) })
 }
 
-func (s *State) restoreLinks(d *decoder) {
-	restoreRecords(d, (*decoder).parameter, func(p *Parameter) { s.parameters.put(p.key(), p) })
-	restoreRecords(d, (*decoder).link, func(l *Link) { s.links.put(l.ID.key(), l) })
+func (s *State) restoreLinks(d *fields.Reader) {
+	restoreRecords(d, func(p *Parameter) { s.parameters.put(p.key(), p) })
+	restoreRecords(d, func(l *Link) { s.links.put(l.ID.key(), l) })
 }
 
-func (s *State) restoreTrash(d *decoder) { restoreRecords(d, (*decoder).trashEntry, s.putTrash) }
+func (s *State) restoreTrash(d *fields.Reader) { restoreRecords(d, s.putTrash) }
 
 // restoreVersion2Tables reads the tables of version 2, and recomputes the effective policies.
-func (s *State) restoreVersion2Tables(d *decoder) {
-	restoreRecords(d, (*decoder).topicPermission, func(p *TopicPermission) {
+func (s *State) restoreVersion2Tables(d *fields.Reader) {
+	restoreRecords(d, func(p *TopicPermission) {
 		s.topicPermissions.put(topicPermissionKey(p.User, p.VHost, p.Exchange), p)
 	})
 	hasPolicies := map[string]bool{}
-	restoreRecords(d, (*decoder).policy, func(p *Policy) {
+	restoreRecords(d, func(p *Policy) {
 		hasPolicies[p.VHost] = true
 		s.putPolicy(p)
 	})
-	restoreRecords(d, (*decoder).tracing, func(t *Tracing) { s.tracing.put([]byte(t.VHost), t) })
+	restoreRecords(d, func(t *Tracing) { s.tracing.put([]byte(t.VHost), t) })
 	for _, v := range s.vhosts.list(nil) {
 		if hasPolicies[v.Name] {
 			s.applyPolicies(v.Name)
@@ -213,15 +222,15 @@ func appendRecords[T record](dst []byte, emit func([]byte) []byte, tables ...tre
 	dst = fields.AppendUint(dst, uint64(n))
 	for _, t := range tables {
 		for r := range valuesOf(&t, nil) {
-			dst = emit(r.appendTo(dst))
+			dst = emit(fields.Encode(dst, r.layout))
 		}
 	}
 	return dst
 }
 
-func restoreRecords[T any](d *decoder, read func(*decoder) T, put func(T)) {
+func restoreRecords[T any, R recordOf[T]](d *fields.Reader, put func(R)) {
 	for range d.Count() {
-		r := read(d)
+		r := decodeRecord[T, R](d)
 		if d.Err() != nil {
 			return
 		}

@@ -138,12 +138,12 @@ func sourcePrefix(vhost, source string) []byte {
 }
 
 func destinationPrefix(vhost, destination string, toExchange bool) []byte {
-	return fields.AppendString(appendFlags(fields.AppendString(nil, vhost), toExchange), destination)
+	return fields.AppendString(fields.AppendBool(fields.AppendString(nil, vhost), toExchange), destination)
 }
 
 // sourceKey returns a binding's key in the index by source. Bindings to queues sort first.
 func sourceKey(b *Binding) []byte {
-	k := appendFlags(sourcePrefix(b.VHost, b.Source), b.ToExchange)
+	k := fields.AppendBool(sourcePrefix(b.VHost, b.Source), b.ToExchange)
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Destination), b.Key), b.Args)
 }
 

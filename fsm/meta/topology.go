@@ -21,9 +21,11 @@ type IfNamesFree struct {
 func (IfNamesFree) code() opcode           { return opIfNamesFree }
 func (o IfNamesFree) guardedCount() uint64 { return o.Count }
 
-func (o IfNamesFree) appendTo(dst []byte) []byte {
-	dst = appendStrings(fields.AppendString(fields.AppendString(dst, o.VHost), o.Exchange), o.Queues)
-	return fields.AppendUint(dst, o.Count)
+func (o IfNamesFree) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Exchange)
+	c.Texts(&o.Queues)
+	c.Uint(&o.Count)
+	return o
 }
 
 // NameTakenError returns the error for creating an exchange or queue that already exists.
@@ -53,9 +55,10 @@ type IfSameExchange struct {
 func (IfSameExchange) code() opcode           { return opIfSameExchange }
 func (o IfSameExchange) guardedCount() uint64 { return o.Count }
 
-func (o IfSameExchange) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(fields.AppendString(dst, o.VHost), o.Name)
-	return fields.AppendUint(fields.AppendUint(dst, o.Version), o.Count)
+func (o IfSameExchange) layout(c *fields.Codec) Op {
+	c.Text(&o.VHost, &o.Name)
+	c.Uint(&o.Version, &o.Count)
+	return o
 }
 
 func (s *State) ifSameExchange(op IfSameExchange) Result {

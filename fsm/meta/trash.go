@@ -219,37 +219,22 @@ func (s *State) removeTrash(e *TrashEntry) {
 	s.emit(TrashChanged{e})
 }
 
-func (e *TrashEntry) appendTo(dst []byte) []byte {
-	dst = append(fields.AppendUint(dst, uint64(e.ID)), byte(e.Kind))
-	dst = fields.AppendString(fields.AppendInt(fields.AppendUint(dst, e.Stamp), e.AtMs), e.Author)
-	dst = fields.AppendUint(fields.AppendString(fields.AppendString(dst, e.VHost), e.Name), e.VHostVersion)
-	dst = fields.AppendString(fields.AppendBool(dst, e.Ended), e.definitions)
-
-	dst = fields.AppendUint(dst, uint64(len(e.Queues)))
-	for _, q := range e.Queues {
-		dst = fields.AppendUint(fields.AppendUint(dst, uint64(q.ID)), uint64(q.Group))
-		dst = fields.AppendUint(append(fields.AppendString(dst, q.Name), byte(q.Role)), uint64(q.Into))
-	}
-	return dst
+func (e *TrashEntry) layout(c *fields.Codec) {
+	c.Uint(&e.ID)
+	c.UpTo(TrashedByChange, &e.Kind)
+	c.Uint(&e.Stamp)
+	c.Int(&e.AtMs)
+	c.Text(&e.Author, &e.VHost, &e.Name)
+	c.Uint(&e.VHostVersion)
+	c.Bool(&e.Ended)
+	c.Text(&e.definitions)
+	c.List(&e.Queues, (*KeptQueue).layout)
 }
 
-func (d *decoder) trashEntry() *TrashEntry {
-	e := &TrashEntry{
-		ID:           mq.TrashID(d.Uint()),
-		Kind:         TrashKind(d.UpTo(uint64(TrashedByChange))),
-		Stamp:        d.Uint(),
-		AtMs:         d.Int(),
-		Author:       d.Text(),
-		VHost:        d.Text(),
-		Name:         d.Text(),
-		VHostVersion: d.Uint(),
-		Ended:        d.Bool(),
-		definitions:  d.Text(),
-	}
-
-	for range d.Count() {
-		q := KeptQueue{ID: d.queueID(), Group: mq.GroupID(d.Uint()), Name: d.Text(), Role: Role(d.Byte()), Into: d.queueID()}
-		e.Queues = append(e.Queues, q)
-	}
-	return e
+func (q *KeptQueue) layout(c *fields.Codec) {
+	c.Uint(&q.ID)
+	c.Uint(&q.Group)
+	c.Text(&q.Name)
+	c.Byte(&q.Role)
+	c.Uint(&q.Into)
 }

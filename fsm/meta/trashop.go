@@ -71,40 +71,41 @@ func (TrashAmend) code() opcode       { return opTrashAmend }
 
 func (o TrashClaim) guardedCount() uint64 { return o.Count }
 
-func (o TrashClaim) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendBool(fields.AppendUint(dst, uint64(o.ID)), o.Joins), o.Count)
+func (o TrashClaim) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Bool(&o.Joins)
+	c.Uint(&o.Count)
+	return o
 }
 
-func (o TrashUndo) appendTo(dst []byte) []byte {
-	return fields.AppendString(fields.AppendUint(dst, uint64(o.ID)), o.To)
+func (o TrashUndo) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Text(&o.To)
+	return o
 }
 
-func (o TrashAddBindings) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), uint64(len(o.Bindings)))
-	for _, b := range o.Bindings {
-		dst = Bind{b}.appendTo(dst)
-	}
-	return dst
+func (o TrashAddBindings) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.List(&o.Bindings, (*Binding).layout)
+	return o
 }
 
-func (o TrashStop) appendTo(dst []byte) []byte { return fields.AppendUint(dst, uint64(o.ID)) }
-
-func (o TrashErase) appendTo(dst []byte) []byte {
-	return fields.AppendBool(fields.AppendBool(fields.AppendUint(dst, uint64(o.ID)), o.KeepsOlderSets), o.SparesUndo)
+func (o TrashStop) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	return o
 }
 
-func (o TrashAmend) appendTo(dst []byte) []byte {
-	return fields.AppendBool(fields.AppendString(fields.AppendUint(dst, uint64(o.Queue)), o.Author), o.Erases)
+func (o TrashErase) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	c.Bool(&o.KeepsOlderSets, &o.SparesUndo)
+	return o
 }
 
-func (d *decoder) trashID() mq.TrashID { return mq.TrashID(d.Uint()) }
-
-func (d *decoder) trashAddBindings() Op {
-	op := TrashAddBindings{ID: d.trashID()}
-	for n := d.Uint(); n > 0 && d.More(); n-- {
-		op.Bindings = append(op.Bindings, *d.binding())
-	}
-	return op
+func (o TrashAmend) layout(c *fields.Codec) Op {
+	c.Uint(&o.Queue)
+	c.Text(&o.Author)
+	c.Bool(&o.Erases)
+	return o
 }
 
 // NoTrashEntry returns the error for an ID that is not in the trash.

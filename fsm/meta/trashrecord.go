@@ -19,7 +19,10 @@ type Unrecoverable struct{ Count uint64 }
 
 func (Unrecoverable) code() opcode { return opUnrecoverable }
 
-func (o Unrecoverable) appendTo(dst []byte) []byte { return fields.AppendUint(dst, o.Count) }
+func (o Unrecoverable) layout(c *fields.Codec) Op {
+	c.Uint(&o.Count)
+	return o
+}
 
 // findUnrecoverable reports for each operation whether an Unrecoverable covers it. The result is nil if none does.
 func findUnrecoverable(ops []Op) (covered []bool) {

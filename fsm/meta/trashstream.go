@@ -20,7 +20,10 @@ type TrashRestoreStreams struct{ ID mq.TrashID }
 
 func (TrashRestoreStreams) code() opcode { return opTrashStreams }
 
-func (o TrashRestoreStreams) appendTo(dst []byte) []byte { return fields.AppendUint(dst, uint64(o.ID)) }
+func (o TrashRestoreStreams) layout(c *fields.Codec) Op {
+	c.Uint(&o.ID)
+	return o
+}
 
 // KeepsStream reports whether a stream is deleted, and can still be restored or appended to another.
 func (v *View) KeepsStream(id mq.QueueID) bool {

@@ -61,11 +61,8 @@ func (v *View) IsNoOp(op Op) bool {
 }
 
 // sameEncoding reports whether a record, which may be nil, has the same encoding as op.
-func sameEncoding[T any, R interface {
-	*T
-	appendTo(dst []byte) []byte
-}](old R, op Op) bool {
-	return old != nil && bytes.Equal(old.appendTo(nil), op.appendTo(nil))
+func sameEncoding[T any, R recordOf[T]](old R, op Op) bool {
+	return old != nil && bytes.Equal(encodeRecord(old), appendPayload(nil, op))
 }
 
 func (v *View) isUserChangeNoOp(name string, change func(*User)) bool {

@@ -65,46 +65,44 @@ type (
 func (Reserve) code() opcode { return opReserve }
 func (Release) code() opcode { return opRelease }
 
-func (o Reserve) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendUint(dst, uint64(o.Owner)), o.Number)
+func (o Reserve) layout(c *fields.Codec) Op {
+	c.Uint(&o.Owner)
+	c.Uint(&o.Number)
+	return o
 }
 
-func (o Release) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(Reserve{o.Owner, o.Number}.appendTo(dst), uint64(len(o.Changes)))
-	for _, c := range o.Changes {
-		dst = c.AppendTo(dst)
-	}
-	return dst
-}
-
-func (d *decoder) release() Release {
-	o := Release{Owner: d.incarnationID(), Number: d.Uint()}
-	for range d.Count() {
-		o.Changes = append(o.Changes, d.unlogged())
-	}
+func (o Release) layout(c *fields.Codec) Op {
+	c.Uint(&o.Owner)
+	c.Uint(&o.Number)
+	c.List(&o.Changes, (*Unlogged).layout)
 	return o
 }
 
 // AppendTo appends the change in the form that ParseUnlogged reads.
-func (c Unlogged) AppendTo(dst []byte) []byte {
-	return c.Op.appendTo(append(fields.AppendUint(dst, uint64(c.Queue)), byte(c.Op.code())))
-}
+func (c Unlogged) AppendTo(dst []byte) []byte { return fields.Encode(dst, c.layout) }
 
 // ParseUnlogged reads what Unlogged.AppendTo wrote.
 func ParseUnlogged(b []byte) (Unlogged, error) {
-	d := decoder{fields.Read(b)}
-	c := d.unlogged()
-	return c, d.Done()
+	d := fields.Read(b)
+	c := decodeRecord[Unlogged](&d)
+	return *c, d.Done()
 }
 
-func (d *decoder) unlogged() Unlogged {
-	id := d.queueID()
-	switch code := opcode(d.Byte()); code {
-	case opQueueDeclare, opQueueDelete, opBind, opUnbind:
-		return Unlogged{id, d.op(code)}
+func (c *Unlogged) layout(codec *fields.Codec) {
+	codec.Uint(&c.Queue)
+	if !codec.IsDecoding() {
+		codec.Byte(new(c.Op.code()))
+		c.Op.layout(codec)
+		return
 	}
-	d.Fail()
-	return Unlogged{}
+
+	var code opcode
+	switch codec.Byte(&code); code {
+	case opQueueDeclare, opQueueDelete, opBind, opUnbind:
+		c.Op = blankOp(code).layout(codec)
+	default:
+		codec.Require(false)
+	}
 }
 
 // MayBeUnlogged reports whether the declaration needs no agreement on its name, and its queue ends with the

@@ -148,30 +148,24 @@ type (
 	OldPasswordPut struct{ OldPassword }
 )
 
-func (p *OldPassword) appendTo(dst []byte) []byte {
-	dst = fields.AppendString(dst, p.User)
-	dst = fields.AppendString(dst, p.Hash)
-	dst = fields.AppendString(dst, p.Algorithm)
-	return fields.AppendInt(dst, p.UntilMs)
-}
-
-func (d *decoder) oldPassword() *OldPassword {
-	return &OldPassword{User: d.Text(), Password: Password{Hash: d.Text(), Algorithm: d.Text()}, UntilMs: d.Int()}
+func (p *OldPassword) layout(c *fields.Codec) {
+	c.Text(&p.User, &p.Hash, &p.Algorithm)
+	c.Int(&p.UntilMs)
 }
 
 func (PasswordRotate) code() opcode { return opPasswordRotate }
 func (OldPasswordPut) code() opcode { return opOldPasswordPut }
 
-func (o PasswordRotate) appendTo(dst []byte) []byte {
-	return (&OldPassword{o.Name, Password{o.PasswordHash, o.Algorithm}, o.UntilMs}).appendTo(dst)
+func (o PasswordRotate) layout(c *fields.Codec) Op {
+	c.Text(&o.Name, &o.PasswordHash, &o.Algorithm)
+	c.Int(&o.UntilMs)
+	return o
 }
 
-func (d *decoder) passwordRotate() PasswordRotate {
-	p := d.oldPassword()
-	return PasswordRotate{p.User, p.Hash, p.Algorithm, p.UntilMs}
+func (o OldPasswordPut) layout(c *fields.Codec) Op {
+	o.OldPassword.layout(c)
+	return o
 }
-
-func (o OldPasswordPut) appendTo(dst []byte) []byte { return o.OldPassword.appendTo(dst) }
 
 func (s *State) passwordRotate(op PasswordRotate) Result {
 	u, ok := s.users.get([]byte(op.Name))
