@@ -55,27 +55,26 @@ func (t *Table) SetDiskReport(r DiskReport) {
 	}
 }
 
+func (r *DiskReport) layout(c *fields.Codec) {
+	c.Bool(&r.NearlyShort, &r.IsFreeing)
+	c.List(&r.Largest, func(q *LargeQueue, c *fields.Codec) {
+		c.Uint(&q.ID)
+		c.Bool(&q.OnlyHandovers)
+	})
+	if c.More() {
+		c.Bool(&r.IsCritical)
+	}
+}
+
 func (t *Table) diskFrameLocked() []byte {
 	r := t.diskReports[t.lane.Self()]
-	frame := fields.AppendBool([]byte{peer.FrameDiskReport}, r.NearlyShort)
-	frame = fields.AppendBool(frame, r.IsFreeing)
-	frame = fields.AppendUint(frame, uint64(len(r.Largest)))
-	for _, q := range r.Largest {
-		frame = fields.AppendUint(frame, uint64(q.ID))
-		frame = fields.AppendBool(frame, q.OnlyHandovers)
-	}
-	return fields.AppendBool(frame, r.IsCritical) // the last release ignores this, and does not send it
+	return fields.Encode([]byte{peer.FrameDiskReport}, r.layout)
 }
 
 // ReceiveDiskReport handles a peer.FrameDiskReport.
 func (t *Table) ReceiveDiskReport(from mq.NodeID, p *fields.Reader) {
-	r := DiskReport{NearlyShort: p.Bool(), IsFreeing: p.Bool()}
-	for range p.Count() {
-		r.Largest = append(r.Largest, LargeQueue{ID: mq.QueueID(p.Uint()), OnlyHandovers: p.Bool()})
-	}
-	r.IsCritical = p.More() && p.Bool()
-
-	if p.Err() == nil {
+	var r DiskReport
+	if p.Decode(r.layout); p.Err() == nil {
 		t.update(func() { t.diskReports[from] = r })
 	}
 }

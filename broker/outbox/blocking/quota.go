@@ -89,72 +89,34 @@ func (t *Table) SetQuotaReport(maxBytes map[string]int64, r QuotaReport) {
 	}
 }
 
+func (r *QuotaReport) layout(c *fields.Codec) {
+	const bytesMax = 1 << 50 // so that sums cannot overflow
+
+	c.List((*[]GroupUsage)(r), func(u *GroupUsage, c *fields.Codec) {
+		c.Uint(&u.Group)
+		c.Uint(&u.Term)
+		c.Map(&u.Bytes, func(vhost *string, bytes *VHostBytes) {
+			c.Text(vhost)
+			c.UpTo(bytesMax, &bytes.Used, &bytes.Admitted)
+		})
+		c.Uints(&u.KeepingUp)
+	})
+
+	for i := 0; i < len(*r) && c.More(); i++ {
+		c.Uints(&(*r)[i].Backlogs)
+		c.Texts(&(*r)[i].Worked)
+	}
+}
+
 func (t *Table) quotaFrameLocked() []byte {
 	r := t.quotaReports[t.lane.Self()]
-	frame := fields.AppendUint([]byte{peer.FrameQuotaReport}, uint64(len(r)))
-	for _, u := range r {
-		frame = fields.AppendUint(frame, uint64(u.Group))
-		frame = fields.AppendUint(frame, u.Term)
-
-		frame = fields.AppendUint(frame, uint64(len(u.Bytes)))
-		for vhost, bytes := range u.Bytes {
-			frame = fields.AppendString(frame, vhost)
-			frame = fields.AppendUint(frame, uint64(bytes.Used))
-			frame = fields.AppendUint(frame, uint64(bytes.Admitted))
-		}
-
-		frame = appendQueueIDs(frame, u.KeepingUp)
-	}
-
-	// A node of the last release ignores the rest, and does not send it.
-	for _, u := range r {
-		frame = appendQueueIDs(frame, u.Backlogs)
-		frame = fields.AppendUint(frame, uint64(len(u.Worked)))
-		for _, vhost := range u.Worked {
-			frame = fields.AppendString(frame, vhost)
-		}
-	}
-	return frame
-}
-
-func appendQueueIDs(frame []byte, ids []mq.QueueID) []byte {
-	frame = fields.AppendUint(frame, uint64(len(ids)))
-	for _, id := range ids {
-		frame = fields.AppendUint(frame, uint64(id))
-	}
-	return frame
-}
-
-func readQueueIDs(p *fields.Reader) (ids []mq.QueueID) {
-	for range p.Count() {
-		ids = append(ids, mq.QueueID(p.Uint()))
-	}
-	return ids
+	return fields.Encode([]byte{peer.FrameQuotaReport}, r.layout)
 }
 
 // ReceiveQuotaReport handles a peer.FrameQuotaReport.
 func (t *Table) ReceiveQuotaReport(from mq.NodeID, p *fields.Reader) {
-	const bytesMax = 1 << 50 // so that sums cannot overflow
-
 	var r QuotaReport
-	for range p.Count() {
-		u := GroupUsage{Group: mq.GroupID(p.Uint()), Term: p.Uint(), Bytes: map[string]VHostBytes{}}
-		for range p.Count() {
-			vhost := p.Text()
-			u.Bytes[vhost] = VHostBytes{Used: int64(p.UpTo(bytesMax)), Admitted: int64(p.UpTo(bytesMax))}
-		}
-		u.KeepingUp = readQueueIDs(p)
-		r = append(r, u)
-	}
-
-	for i := 0; i < len(r) && p.More(); i++ {
-		r[i].Backlogs = readQueueIDs(p)
-		for range p.Count() {
-			r[i].Worked = append(r[i].Worked, p.Text())
-		}
-	}
-
-	if p.Err() == nil {
+	if p.Decode(r.layout); p.Err() == nil {
 		t.update(func() { t.quotaReports[from] = r })
 	}
 }

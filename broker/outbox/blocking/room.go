@@ -179,33 +179,27 @@ func (t *Table) sendRoom(to ...mq.NodeID) {
 	}
 }
 
+func (r *roomReport) layout(c *fields.Codec) {
+	const bytesMax = 1 << 58 // so that sums cannot overflow
+
+	c.Bool(&r.isMeasured)
+	c.UpTo(bytesMax, &r.CopyBytes, &r.MessageBytes)
+	c.Map(&r.reservations, func(id *mq.QueueID, reserved *reservation) {
+		c.Uint(id)
+		c.Uint(&reserved.group)
+		c.UpTo(bytesMax, &reserved.bytes)
+	})
+}
+
 func (t *Table) roomFrameLocked() []byte {
 	r := t.rooms[t.lane.Self()]
-	frame := fields.AppendBool([]byte{peer.FrameRoom}, r.isMeasured)
-	frame = fields.AppendUint(frame, uint64(r.CopyBytes))
-	frame = fields.AppendUint(frame, uint64(r.MessageBytes))
-
-	frame = fields.AppendUint(frame, uint64(len(r.reservations)))
-	for id, reserved := range r.reservations {
-		frame = fields.AppendUint(frame, uint64(id))
-		frame = fields.AppendUint(frame, uint64(reserved.group))
-		frame = fields.AppendUint(frame, uint64(reserved.bytes))
-	}
-	return frame
+	return fields.Encode([]byte{peer.FrameRoom}, r.layout)
 }
 
 // ReceiveRoom handles a peer.FrameRoom.
 func (t *Table) ReceiveRoom(from mq.NodeID, p *fields.Reader) {
-	const bytesMax = 1 << 58 // so that sums cannot overflow
-
-	r := roomReport{isMeasured: p.Bool(), reservations: map[mq.QueueID]reservation{}}
-	r.CopyBytes, r.MessageBytes = int64(p.UpTo(bytesMax)), int64(p.UpTo(bytesMax))
-	for range p.Count() {
-		id := mq.QueueID(p.Uint())
-		r.reservations[id] = reservation{group: mq.GroupID(p.Uint()), bytes: int64(p.UpTo(bytesMax))}
-	}
-
-	if p.Err() == nil && from != t.lane.Self() {
+	var r roomReport
+	if p.Decode(r.layout); p.Err() == nil && from != t.lane.Self() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.rooms[from] = r
