@@ -20,17 +20,25 @@ const replacementRequest = positionRequest + 1
 // their place. It does not depend on the disk alarm, because a snapshot can lack space on a disk that is half empty.
 func (c *Cluster) ReplaceFullFollowers(ctx context.Context) {
 	gainMin := c.freeBytesMin()
+	describe := func(g *raftgroup.Group) (f raftgroup.FullFollower, isFull bool) {
+		f, isFull = g.FullFollower(c.freeBytesFor(g), gainMin)
+		return f, isFull && !c.hasRoomForRefused(g)
+	}
+
 	for _, g := range c.groups.all() {
-		asked, isFull := g.FullFollower(c.freeBytesFor(g), gainMin)
+		asked, isFull := describe(g)
 		if !isFull || !c.requestReplacement(ctx, g, asked) {
 			continue
 		}
+
 		fitsBeside := c.freeBytes() >= asked.Bytes+gainMin
 		if fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
 			continue
 		}
-		current, isFull := g.FullFollower(c.freeBytesFor(g), gainMin)
-		if isFull && current.LastIndex == asked.LastIndex && !c.hasRoomForRefused(g) {
+
+		current, isFull := describe(g)
+		stillFits := current.Bytes+gainMin >= asked.Bytes
+		if isFull && stillFits && current.LastIndex == asked.LastIndex {
 			g.MarkOutOfSpace()
 		}
 	}
@@ -45,7 +53,7 @@ func (c *Cluster) hasRoomForRefused(g *raftgroup.Group) bool {
 // snapshot needs that, and only one replica at a time can count on it.
 func (c *Cluster) freeBytesFor(g *raftgroup.Group) int64 {
 	isTaken := c.IncomingBytes() > 0 || slices.ContainsFunc(c.groups.all(), func(other *raftgroup.Group) bool {
-		return other.Damaged() != nil || other.IsRebuilding()
+		return other.Damaged() != nil || other.IsRebuilding() || c.hasRoomForRefused(other)
 	})
 	if isTaken || g.RefusedBytes() == 0 {
 		return 0
