@@ -41,6 +41,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics warren_(blocked_queues|disk_stall_seconds|(kept_messages_gave_way|transient_messages_lost|messages_misrouted)_total)`,
 	// The workload pages nothing out. See TestPageOutIsReportedAsBackgroundIO and the tests of storage/background.
 	`metrics warren_(background_.*|transient_disk_bytes)`,
+	// The log takes whole files, and the workload does not fill one.
+	`overview space\.disks\.log_bytes`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// The role of a standby, on which the tests of the alerts depend.
