@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -86,8 +87,17 @@ func (t *relocationAttempt) sendUndelivered() {
 }
 
 // copyAll copies the remaining messages, and returns their size.
+//
+// While clients use the queue, each step may find new ones. A throttled copy therefore ends when the rest is small, and has
+// grown during a step. That loses nothing, because the last copy is not throttled, and follows the queue's closing.
 func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
-	for {
+	for earlierRest := int64(math.MaxInt64); ; {
+		rest := t.shard.CopyBytes(t.queue, t.nextSeq)
+		if throttle && rest <= maxFinalCopyBytes && rest > earlierRest {
+			return bytes, nil
+		}
+		earlierRest = rest
+
 		start := time.Now()
 		messages, next, err := t.shard.Copy(t.queue, t.nextSeq)
 		if err != nil {
