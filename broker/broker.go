@@ -70,6 +70,7 @@ type Broker struct {
 	transientPager  *segment.Pager  // may be nil
 	staging         *budget.Account // memory for the parts of large messages; see shard.Options
 	peers           *peer.Peers
+	handlers        peer.Handlers
 	meta            *metadata.Replica
 	checker         *consistency.Checker
 	operator        topology.Operator
@@ -185,6 +186,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.relocator = relocate.New(relocateHost{b}, b.peers, b.Blocked, o.Log)
 	b.activeConsumers = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.comparedGroups, b.replica)
+	b.addHandlers()
 	return b
 }
 

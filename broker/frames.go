@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"warren/broker/peer"
 	"warren/internal/fields"
@@ -97,71 +98,77 @@ func (b *Broker) passToShard(from mq.NodeID, kind byte, frame []byte, p *fields.
 	case peer.FrameBatch:
 		s.Batch(from, frame, p)
 	case peer.FrameCredit:
-		s.Credit(p)
+		b.decodeFrame(from, p, (*peer.Credit).Layout, s.Credit)
 	case peer.FrameGrant:
-		s.Grant(p)
+		b.decodeFrame(from, p, (*peer.Granted).Layout, s.Grant)
 	case peer.FrameResponded:
-		s.Responded(p)
+		b.decodeFrame(from, p, (*peer.Responded).Layout, s.Responded)
 	case peer.FrameWait:
-		s.Wait(from, p)
+		b.decodeFrame(from, p, (*peer.Wait).Layout, func(w peer.Wait) { s.Wait(from, w) })
 	case peer.FramePlaces:
-		s.Places(p)
+		b.decodeFrame(from, p, (*peer.Places).Layout, s.Places)
 	case peer.FrameResume:
-		s.Resume(from, p)
+		b.decodeFrame(from, p, (*peer.Resume).Layout, func(r peer.Resume) { s.Resume(from, r) })
 	case peer.FrameRelocated:
-		s.ResumeQueue(from, p)
+		b.decodeFrame(from, p, (*peer.Relocated).Layout, func(r peer.Relocated) { s.ResumeQueue(from, r) })
 	default:
 		s.Returned(kind, p)
 	}
 }
 
-// serve dispatches a request from another node.
+// decodeFrame passes the rest of a frame to its handler, unless it is malformed.
+func (b *Broker) decodeFrame[T any](from mq.NodeID, p *fields.Reader, layout fields.Layout[T], handle func(T)) {
+	var content T
+	if err := fields.Decode(p.Rest(), func(c *fields.Codec) { layout(&content, c) }); err != nil {
+		b.slog.Warn("dropped a malformed inter-node frame", "peer", from, "type", fmt.Sprintf("%T", content))
+		return
+	}
+	handle(content)
+}
+
+// addHandlers lists the components that serve requests. Those that none of them knows are for a shard.
+func (b *Broker) addHandlers() {
+	t := &b.handlers
+	t.Add(peer.CallResigned, b.handleResigned)
+	b.peers.Register(t)
+	b.meta.Register(t)
+	b.Home.Register(t)
+	b.MQTTSessions.Register(t)
+	b.Restart.Register(t)
+	b.checker.Register(t)
+	b.captures.Register(t)
+	b.standbyCaptures.Register(t)
+	b.relocator.Register(t)
+	b.activeConsumers.Register(t)
+}
+
+// serve handles a peer.FrameCall.
 func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
-	req := peer.Request{Lane: b.peers, From: from, ID: p.Uint()}
-	kind, g := p.Byte(), mq.GroupID(p.Uint())
+	id, number, g := p.Uint(), p.Byte(), mq.GroupID(p.Uint())
 	if p.Err() != nil {
 		b.slog.Warn("dropped a malformed inter-node request", "peer", from)
 		return
 	}
-	switch {
-	case kind == peer.CallDigests:
-		b.checker.Serve(req, p)
-	case kind == peer.CallChecked:
-		b.Restart.Serve(req)
-	case kind == peer.CallResigned:
-		b.handleResigned(from, g, p)
-	case kind == peer.CallFetch:
-		b.peers.Lent.Serve(req, p)
-	case kind == peer.CallWindow:
-		b.peers.Flow.ServeWindow(req)
-	case kind == peer.CallBackup:
-		b.captures.Serve(req, g, p)
-	case kind == peer.CallStandby:
-		b.standbyCaptures.Serve(req, g, p)
-	case kind == peer.CallStreamActive && g.Streams():
-		b.activeConsumers.Serve(req, g, p)
-	case kind == peer.CallStreamBackup:
-		b.captures.ServeStreams(req, p)
-	case kind == peer.CallRelocate:
-		b.relocator.Serve(req, g, p)
-	case kind == peer.CallMQTTClose:
-		b.MQTTSessions.Serve(req, p)
-	case b.Home.Serve(req, kind, p):
-	case g == mq.MetadataGroup:
-		b.meta.Serve(req, kind, p)
+
+	req := peer.Request{Lane: b.peers, From: from, ID: id, Group: g}
+	if b.handlers.Serve(req, number, p.Rest()) {
+		return
+	}
+
+	req.Queue = mq.QueueID(p.Uint())
+	switch s := b.Shard(g); {
+	case p.Err() != nil:
+		req.Fail(peer.ErrFrame)
+	case s == nil:
+		req.NotLeader()
 	default:
-		if s := b.Shard(g); s != nil {
-			s.Serve(req, kind, p)
-		} else {
-			req.NotLeader()
-		}
+		s.Serve(req, number, p.Rest())
 	}
 }
 
-func (b *Broker) handleResigned(from mq.NodeID, g mq.GroupID, p *fields.Reader) {
-	b.peers.HandleResigned(from, g)
-	s := b.Shard(g)
-	if s != nil {
-		s.Resigned(p)
+func (b *Broker) handleResigned(req peer.Request, r peer.Resignation) {
+	b.peers.HandleResigned(req.From, req.Group)
+	if s := b.Shard(req.Group); s != nil {
+		s.Resigned(r)
 	}
 }

@@ -14,11 +14,13 @@ func (b *Broker) newRestartChecker() *restart.Checker {
 		Peers: b.peers,
 		Meta:  b.meta,
 		Log:   b.slog,
-		AppendReports: func(dst []byte) []byte {
+		Reports: func() (all []restart.GroupReport) {
 			for _, s := range b.allShards() {
-				dst = s.AppendDependencyReport(dst)
+				if report, leads := s.DependencyReport(); leads {
+					all = append(all, report)
+				}
 			}
-			return dst
+			return all
 		},
 		RepeatPromotion: standby.New(standby.Options{Peers: b.peers, Meta: b.meta}).RepeatPromotion,
 		Changed: func() {

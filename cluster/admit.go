@@ -18,8 +18,6 @@ const passesRetryDelay = time.Second
 // openGate sets up the admission of peers that have no secret.
 func (c *Cluster) openGate() {
 	c.gate = admission.Open(c.cfg.admissionPolicy(), c.identity, c.addresses.IsForgotten, c.log)
-	c.handlers.On(rpc.KindPasses, c.onPasses)
-	c.handlers.On(rpc.KindAllow, c.onAllow)
 }
 
 func (c *Config) admissionPolicy() admission.Policy {
@@ -33,7 +31,7 @@ func (c *Config) admissionPolicy() admission.Policy {
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
 		callCtx, cancel := context.WithTimeout(ctx, smallCallTimeout)
-		peerPasses, err := c.Call(callCtx, id, rpc.KindPasses, c.gate.PassesFor(id))
+		peerPasses, err := passesCall.Send(callCtx, rpc.To(c, id), c.gate.PassesFor(id))
 		cancel()
 		if err == nil {
 			err = c.mergePasses(id, peerPasses)
@@ -75,7 +73,7 @@ func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 				defer cancel()
-				if _, err := c.Call(ctx, id, rpc.KindAllow, host.AsSlice()); err != nil {
+				if _, err := allowCall.Send(ctx, rpc.To(c, id), host.AsSlice()); err != nil {
 					c.log.Info("failed to forward allow_join to a member", "peer", id, "host", host, "err", err)
 				}
 			})
@@ -88,13 +86,13 @@ func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 // ErrSecretRequired is AllowJoin's error on a node that has a secret.
 var ErrSecretRequired = errors.New("this node has a cluster secret, so allow_join is not needed: configure the same secret on the new node")
 
-func (c *Cluster) onAllow(_ context.Context, from string, req []byte) ([]byte, error) {
-	host, ok := netip.AddrFromSlice(req)
+func (c *Cluster) onAllow(_ context.Context, from string, address []byte) (done struct{}, _ error) {
+	host, ok := netip.AddrFromSlice(address)
 	if !ok || !c.isMember(from) {
-		return nil, errors.New("malformed permission, or not from a member")
+		return done, errors.New("malformed permission, or not from a member")
 	}
 	c.gate.Allow(host)
-	return nil, nil
+	return done, nil
 }
 
 // Expelled returns a channel that is closed when a peer refuses this node because it was removed from the

@@ -105,7 +105,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	if err := identity.CheckLinks(cfg.DataDir, os.Link); err != nil { // the directory was created on another disk, or by an earlier version
 		c.log.Error("queue snapshots are unavailable, so the Raft log will grow without limit", "err", err)
 	}
-	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, call: c.Call, log: c.log, confirmed: map[string]bool{}}
+	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, caller: c, log: c.log, confirmed: map[string]bool{}}
 	if c.priorLeases.ackedPeers, err = openAckedPeers(cfg.DataDir); err != nil {
 		return nil, errors.Join(err, id.Close())
 	}
@@ -119,7 +119,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}, triedOpen: map[uint64]bool{}}
 	c.awaitNodesUntil = sync.OnceValue(c.awaitNodesDeadline)
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
-	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
+	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, caller: c, forget: c.Forget}
 	c.initRelaying()
 	c.initPathChecks()
 	c.crashes = crash.NewDetector(c.log)
@@ -141,7 +141,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.crashes.LifelineEnded = c.lifelines.HasEnded
 	c.lanes.OnUp = c.onLaneUp
 	c.lanes.OnDown = c.onLaneDown
-	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
+	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c, c.log)
 	c.bootstrapper.Level = cfg.Levels.Newest
 	c.bootstrapper.CheckPeers = func(ctx context.Context, running []member.Member) error { return cfg.CheckPeers(ctx, c, running) }
 	c.registerCalls()
@@ -166,17 +166,6 @@ func (c *Cluster) onLaneUp(id string) {
 func (c *Cluster) onLaneDown(id string) {
 	c.crashes.Watch(c.ctx, id)
 	c.work.Go(func() { c.paths.Watch(c.ctx, id) })
-}
-
-func (c *Cluster) registerCalls() {
-	c.bootstrapper.Register(c.handlers)
-	c.handlers.On(rpc.KindAddresses, c.onAddresses)
-	c.handlers.On(rpc.KindReplica, c.onReplicaCall)
-	c.handlers.On(rpc.KindForgotten, c.onForgotten)
-	c.handlers.On(rpc.KindReplicating, c.onReplicating)
-	c.handlers.On(rpc.KindOpen, c.onOpen)
-	c.handlers.On(rpc.KindPingInterval, c.onPingInterval)
-	c.handlers.On(rpc.KindInvalidateAcks, c.groups.onInvalidateAcks)
 }
 
 // openWAL opens the WAL if Config.LogStore selects it. It fails if any group's entries are in the other

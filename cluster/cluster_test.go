@@ -424,7 +424,7 @@ func TestCall(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		cfg := loopbackConfig(t)
 		a := startNode(t, cfg, func(c *Cluster) {
-			c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
+			c.OnCall(rpc.KindNode.Number(), func(_ context.Context, from string, req []byte) ([]byte, error) {
 				if len(req) == 0 {
 					return nil, fmt.Errorf("nothing asked")
 				}
@@ -437,17 +437,17 @@ func TestCall(t *testing.T) {
 		cfg.Join = []string{a.Advertised()}
 		b := startNode(t, cfg, nil)
 		b.waitFormed(t)
-		got, err := b.Call(t.Context(), a.id, rpc.KindNode, []byte("hi"))
+		got, err := b.Call(t.Context(), a.id, rpc.KindNode.Number(), []byte("hi"))
 		if err != nil || string(got) != b.id+" said hi" {
 			t.Errorf("got %q, %v", got, err)
 		}
-		if _, err := b.Call(t.Context(), a.id, rpc.KindNode, nil); err == nil || err.Error() != "nothing asked" {
+		if _, err := b.Call(t.Context(), a.id, rpc.KindNode.Number(), nil); err == nil || err.Error() != "nothing asked" {
 			t.Errorf("got %v, want the handler's error", err)
 		}
-		if _, err := b.Call(t.Context(), a.id, rpc.KindNode+1, nil); err == nil {
+		if _, err := b.Call(t.Context(), a.id, rpc.KindNode.Number()+1, nil); err == nil {
 			t.Error("a call of an unknown kind succeeded")
 		}
-		if got, err := a.Call(t.Context(), a.id, rpc.KindNode, []byte("me")); err != nil || string(got) != a.id+" said me" {
+		if got, err := a.Call(t.Context(), a.id, rpc.KindNode.Number(), []byte("me")); err != nil || string(got) != a.id+" said me" {
 			t.Errorf("call to the node itself = %q, %v", got, err)
 		}
 	})

@@ -10,7 +10,6 @@ import (
 	"warren/cluster/port"
 	"warren/cluster/relay"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
 	"warren/internal/fields"
 )
 
@@ -91,25 +90,23 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, onConn
 func (c *Cluster) requestAddresses(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
-	b, err := c.Call(ctx, id, rpc.KindAddresses, nil)
-	if err != nil {
-		return
-	}
-	d := wire.Decode(b)
-	for d.More() {
-		id, addr := d.Text(), d.Text()
-		if d.Err() == nil && identity.ValidID(id) && id != c.id && c.addresses.Hint(id, addr) {
-			c.lanes.Redial(id)
+	addresses, _ := addressesCall.Send(ctx, rpc.To(c, id), struct{}{})
+	for _, a := range addresses {
+		if identity.ValidID(a.id) && a.id != c.id && c.addresses.Hint(a.id, a.addr) {
+			c.lanes.Redial(a.id)
 		}
 	}
 }
 
-func (c *Cluster) onAddresses(context.Context, string, []byte) ([]byte, error) {
-	var b []byte
+type nodeAddress struct{ id, addr string }
+
+func (a *nodeAddress) layout(c *fields.Codec) { c.Text(&a.id, &a.addr) }
+
+func (c *Cluster) onAddresses(context.Context, string, struct{}) (all []nodeAddress, _ error) {
 	for id, addrs := range c.addresses.All() {
 		if c.isMember(id) {
-			b = fields.AppendString(fields.AppendString(b, id), addrs[0])
+			all = append(all, nodeAddress{id, addrs[0]})
 		}
 	}
-	return b, nil
+	return all, nil
 }

@@ -2,19 +2,11 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
-	"math"
 	"slices"
 
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
-	"warren/internal/fields"
 )
-
-// replacementRequest follows the group's number in a call of rpc.KindReplica, and precedes a
-// raftgroup.FullFollower.
-const replacementRequest = positionRequest + 1
 
 // ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if their leader's copy fits in
 // their place. It does not depend on the disk alarm, because a snapshot can lack space on a disk that is half empty.
@@ -68,28 +60,20 @@ func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f 
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
-	req := append(binary.BigEndian.AppendUint64(nil, g.ID()), replacementRequest)
-	req = binary.AppendUvarint(binary.AppendUvarint(req, f.LastIndex), uint64(f.Bytes))
-	response, err := c.Call(ctx, leader, rpc.KindReplica, req)
-	d := wire.Decode(response)
-	return err == nil && d.Bool()
+	ready, _ = replacementCall.Send(ctx, rpc.To(c, leader), replicaQuery{group: g.ID(), question: asksForReplacement, follower: f})
+	return ready
 }
 
-// onReplicaCall serves rpc.KindReplica.
-func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([]byte, error) {
-	if len(req) < 9 || req[8] != replacementRequest {
-		return c.onReplica(ctx, from, req)
+// prepareReplacement is the leader's side of requestReplacement.
+func (c *Cluster) prepareReplacement(ctx context.Context, from string, gid uint64, f raftgroup.FullFollower) (ready bool) {
+	g := c.groups.get(gid)
+	if g == nil {
+		return false
 	}
-	d := wire.Decode(req[9:])
-	f := raftgroup.FullFollower{LastIndex: d.Uint(), Bytes: int64(min(d.Uint(), math.MaxInt64))}
-	if err := d.Err(); err != nil {
-		return nil, err
+	if c.onFullFollower != nil && g.IsTooLargeFor(f) {
+		c.onFullFollower(ctx, gid, from, f.Bytes)
 	}
-	g := c.groups.get(binary.BigEndian.Uint64(req))
-	if g != nil && c.onFullFollower != nil && g.IsTooLargeFor(f) {
-		c.onFullFollower(ctx, g.ID(), from, f.Bytes)
-	}
-	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytes)), nil
+	return g.PrepareReplacement(ctx, f, c.freeBytes)
 }
 
 // OnFullFollower sets what a leader calls if its messages exceed bytesMax, and so cannot replace those of a full

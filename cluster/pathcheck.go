@@ -7,7 +7,6 @@ import (
 
 	"warren/cluster/mtu"
 	"warren/cluster/port"
-	"warren/cluster/rpc"
 )
 
 // initPathChecks creates the checker that runs whenever a lane connects or ends, or a handshake stalls. A lane sends
@@ -22,8 +21,6 @@ func (c *Cluster) initPathChecks() {
 		Log:          c.log,
 	}
 	c.lanes.DropsLargePackets = c.paths.IsDropping
-	c.handlers.On(rpc.KindEcho, func(_ context.Context, _ string, payload []byte) ([]byte, error) { return payload, nil })
-	c.handlers.On(rpc.KindBetterWithout, c.onBetterWithout)
 }
 
 // checkStalledPath checks the path to an address at which a handshake has stalled. The node there may still be unknown,
@@ -50,7 +47,7 @@ func (c *Cluster) connectForEcho(ctx context.Context, id string, route mtu.Route
 		return nil, err
 	}
 	return func(ctx context.Context, payload []byte) bool {
-		_, err := callOnce(ctx, conn, id, rpc.KindEcho, payload)
+		_, err := echoCall.Send(ctx, onceOver(conn, id), payload)
 		return err == nil
 	}, nil
 }
@@ -90,15 +87,12 @@ func (c *Cluster) askIfBetterWithout(ctx context.Context, id string) bool {
 	if err != nil {
 		return false
 	}
-	answer, err := callOnce(ctx, conn, id, rpc.KindBetterWithout, nil)
-	return err == nil && len(answer) > 0 && answer[0] == 1
+	isBetter, _ := betterWithoutCall.Send(ctx, onceOver(conn, id), struct{}{})
+	return isBetter
 }
 
-func (c *Cluster) onBetterWithout(ctx context.Context, from string, _ []byte) ([]byte, error) {
-	if c.paths.IsBetterWithout(ctx, from) {
-		return []byte{1}, nil
-	}
-	return []byte{0}, nil
+func (c *Cluster) onBetterWithout(ctx context.Context, from string, _ struct{}) (bool, error) {
+	return c.paths.IsBetterWithout(ctx, from), nil
 }
 
 func (c *Cluster) closePath(id string) {

@@ -77,7 +77,7 @@ func waitCallSucceeds(t testing.TB, from, to *node) {
 	clustertest.Eventually(t, "a call from "+from.id+" to "+to.id, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := from.Call(ctx, to.id, rpc.KindAddresses, nil)
+		_, err := from.Call(ctx, to.id, rpc.KindAddresses.Number(), nil)
 		return err == nil
 	})
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,8 +11,6 @@ import (
 	"warren/cluster/member"
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
-	"warren/internal/fields"
 )
 
 // inspector queries this node and its peers for the state of their replicas, and decides from the reports
@@ -25,37 +22,23 @@ type inspector struct {
 	groups    *groupTable
 	hasGroup  func(gid uint64) bool // in the data directory, open or not
 	peers     func() []string
-	call      func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
+	caller    rpc.Caller
 	forget    func(id string)
 }
 
-// onReplica serves KindReplica. A replica that exists but is not open is an error, because its
-// term and vote are unknown.
-func (in *inspector) onReplica(_ context.Context, _ string, req []byte) ([]byte, error) {
-	if len(req) == 9 && req[8] == positionRequest {
-		return in.position(binary.BigEndian.Uint64(req)).Encode(), nil
-	}
-	if len(req) != 8 {
-		return nil, wire.ErrMalformed
-	}
-	gid := binary.BigEndian.Uint64(req)
+// ownReport fails for a replica that exists but is not open, because its term and vote are unknown.
+func (in *inspector) ownReport(gid uint64) (raftgroup.Report, error) {
 	if g := in.groups.get(gid); g != nil {
-		r, err := g.Report()
-		return r.Encode(), err
+		return g.Report()
 	}
 	if in.hasGroup(gid) {
-		return nil, raftgroup.ErrNotOpen
+		return raftgroup.Report{}, raftgroup.ErrNotOpen
 	}
-	return raftgroup.Report{}.Encode(), nil
+	return raftgroup.Report{}, nil
 }
 
-func (in *inspector) requestReport(ctx context.Context, id string, gid uint64) (r raftgroup.Report, err error) {
-	b, err := in.call(ctx, id, rpc.KindReplica, binary.BigEndian.AppendUint64(nil, gid))
-	if err != nil {
-		return raftgroup.Report{}, err
-	}
-	err = r.Decode(b)
-	return r, err
+func (in *inspector) requestReport(ctx context.Context, id string, gid uint64) (raftgroup.Report, error) {
+	return reportCall.Send(ctx, rpc.To(in.caller, id), replicaQuery{group: gid})
 }
 
 // CanRebuild returns nil if other nodes can rebuild this node's replica of a group. Otherwise,
@@ -248,11 +231,10 @@ func (in *inspector) learnForgotten(ctx context.Context, ids []string) {
 func (in *inspector) peerHasForgotten(ctx context.Context, peer, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
-	b, err := in.call(ctx, peer, rpc.KindForgotten, []byte(id))
-	d := wire.Decode(b)
-	return err == nil && d.Bool() && d.End() == nil
+	hasForgotten, _ := forgottenCall.Send(ctx, rpc.To(in.caller, peer), []byte(id))
+	return hasForgotten
 }
 
-func (in *inspector) onForgotten(_ context.Context, _ string, id []byte) ([]byte, error) {
-	return fields.AppendBool(nil, in.addresses.IsForgotten(string(id))), nil
+func (in *inspector) onForgotten(_ context.Context, _ string, id []byte) (bool, error) {
+	return in.addresses.IsForgotten(string(id)), nil
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"warren/cluster/await"
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
 	"warren/internal/fields"
 )
 
@@ -32,16 +30,8 @@ func (in *inspector) ReplicatingVoters(ctx context.Context, gid uint64, leader s
 	if !r.Leads {
 		return nil, nil, fmt.Errorf("node %s is not the group's leader", leader)
 	}
-	req := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, gid), r.Term), r.LastIndex())
-	b, err := in.call(ctx, leader, rpc.KindReplicating, req)
-	if err != nil {
-		return nil, nil, err
-	}
-	d := wire.Decode(b)
-	for d.More() && d.Err() == nil {
-		replicating = append(replicating, d.Text())
-	}
-	return r.Voters, replicating, d.End()
+	replicating, err = replicatingCall.Send(ctx, rpc.To(in.caller, leader), replicatingQuery{group: gid, term: r.Term, index: r.LastIndex()})
+	return r.Voters, replicating, err
 }
 
 // FlushSpareVoters makes the leaders of this node's groups send their entries to all voters, and waits for that.
@@ -56,14 +46,12 @@ func (c *Cluster) FlushSpareVoters(ctx context.Context) {
 	calls.Wait()
 }
 
-// onReplicating serves KindReplicating. The request holds a group, a term and an index.
-func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([]byte, error) {
-	d := wire.Decode(req)
-	gid, term, index := d.Uint(), d.Uint(), d.Uint()
-	if err := d.End(); err != nil {
-		return nil, err
-	}
-	t := in.groups.transport(gid)
+type replicatingQuery struct{ group, term, index uint64 }
+
+func (q *replicatingQuery) layout(c *fields.Codec) { c.Uint(&q.group, &q.term, &q.index) }
+
+func (in *inspector) onReplicating(ctx context.Context, _ string, q replicatingQuery) ([]string, error) {
+	t := in.groups.transport(q.group)
 	if t == nil {
 		return nil, raftgroup.ErrNotOpen
 	}
@@ -74,10 +62,10 @@ func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([
 		if !t.Votes.IsLeader() {
 			return nil, errors.New("this node is not the group's leader")
 		}
-		ids, pending := fields.AppendString(nil, in.id), false
+		ids, pending := []string{in.id}, false
 		for _, id := range t.Votes.Voters() {
-			if match, accepts := t.Progress(id, term); accepts && match >= index {
-				ids = fields.AppendString(ids, id)
+			if match, accepts := t.Progress(id, q.term); accepts && match >= q.index {
+				ids = append(ids, id)
 			} else if accepts {
 				pending = true
 			}

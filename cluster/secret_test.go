@@ -26,8 +26,8 @@ func TestGarbageAfterValidHello(t *testing.T) {
 		make([]byte, 4096),
 		append([]byte{0, 0, 0, 3, rpc.TypeAppend, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 1, 2, 3),
 		append([]byte{0, 0, 0, 3, rpc.TypeInstall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0}, 1, 2, 3),
-		append([]byte{0, 0, 0, 3, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindPrepare, 0, 0, 0, 0, 0, 0, 0, 0}, 1, 2, 3),
-		{0, 0, 0, 0, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindAdmit, 0, 0, 0, 0, 0, 0, 0, 0},
+		append([]byte{0, 0, 0, 3, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindPrepare.Number(), 0, 0, 0, 0, 0, 0, 0, 0}, 1, 2, 3),
+		{0, 0, 0, 0, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindAdmit.Number(), 0, 0, 0, 0, 0, 0, 0, 0},
 	}
 	tr := n.newTransport(5, new(transport.Health), time.Time{}, clustertest.Snapshots(t), raftgroup.Options{})
 	defer tr.Close()

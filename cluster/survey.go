@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"sync"
 	"time"
 
@@ -15,8 +14,6 @@ const (
 	// awaitNodesFraction is the fraction of the heartbeat timeout by which an unreachable node delays the first
 	// elections after a start.
 	awaitNodesFraction = 0.8
-	// positionRequest follows the group's number in a KindReplica call that asks for a raftgroup.Position.
-	positionRequest = 1
 )
 
 // awaitNodesDeadline returns the time until which first elections wait for unreachable nodes. It is called once,
@@ -50,9 +47,9 @@ func (in *inspector) survey(ctx context.Context, gid uint64) map[string]raftgrou
 }
 
 // requestPosition asks a connected node for its position.
-func (in *inspector) requestPosition(ctx context.Context, id string, gid uint64) (p raftgroup.Position) {
-	b, err := in.call(ctx, id, rpc.KindReplica, append(binary.BigEndian.AppendUint64(nil, gid), positionRequest))
-	if err != nil || p.Decode(b) != nil {
+func (in *inspector) requestPosition(ctx context.Context, id string, gid uint64) raftgroup.Position {
+	p, err := positionCall.Send(ctx, rpc.To(in.caller, id), replicaQuery{group: gid, question: asksForPosition})
+	if err != nil {
 		return raftgroup.Position{Presence: raftgroup.Opening}
 	}
 	return p

@@ -29,7 +29,7 @@ type priorLeases struct {
 	identity   *identity.Identity
 	ackedPeers *ackedPeers
 	heartbeat  time.Duration
-	call       func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
+	caller     rpc.Caller
 	log        *slog.Logger
 
 	mu              sync.Mutex
@@ -50,7 +50,7 @@ func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
-	if _, err := l.call(ctx, id, rpc.KindInvalidateAcks, nil); err != nil {
+	if _, err := invalidateAcksCall.Send(ctx, rpc.To(l.caller, id), struct{}{}); err != nil {
 		if !errors.Is(err, context.Canceled) {
 			l.log.Info("a peer did not release this node's previous leases; voting is delayed after the start", "peer", id, "err", err)
 		}
@@ -96,9 +96,9 @@ func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) 
 	return last.Add(transport.FractionOf(l.heartbeat, transport.PromiseFraction-transport.LeaseFraction)), ok
 }
 
-func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ []byte) ([]byte, error) {
+func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ struct{}) (struct{}, error) {
 	for _, tr := range t.allTransports() {
 		tr.InvalidateAcks(from)
 	}
-	return nil, nil
+	return struct{}{}, nil
 }

@@ -112,7 +112,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 		from, to := nodes[0], nodes[1]
 		clustertest.Pause(time.Millisecond) // so that any earlier invalidation is before begin
 		begin := elapsed.Now()
-		if _, err := from.Call(t.Context(), to.id, rpc.KindInvalidateAcks, nil); err != nil {
+		if _, err := from.Call(t.Context(), to.id, rpc.KindInvalidateAcks.Number(), nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, tr := range to.groups.allTransports() {
@@ -125,7 +125,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 
 func TestFailedCallDoesNotConfirmInvalidation(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
-		nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
+		nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.OnCall(rpc.KindInvalidateAcks.Number(), nil) })
 		waitConnected(t, nodes)
 		n, olderID := nodes[0], nodes[1].id
 		n.priorLeases.requestInvalidation(t.Context(), olderID)

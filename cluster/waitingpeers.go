@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"slices"
 	"sync"
 
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
 )
 
 // waitingGroupsMax limits the groups for which waiting peers are recorded.
@@ -46,17 +44,15 @@ func (c *Cluster) notifyOpen(gid uint64) {
 		c.work.Go(func() {
 			ctx, cancel := context.WithTimeout(c.ctx, smallCallTimeout)
 			defer cancel()
-			c.Call(ctx, id, rpc.KindOpen, binary.AppendUvarint(nil, gid)) // on failure, the peer finds out through its heartbeats
+			openCall.Send(ctx, rpc.To(c, id), gid) // on failure, the peer finds out through its heartbeats
 		})
 	}
 }
 
 // onOpen is called when a peer has opened its replica of a group.
-func (c *Cluster) onOpen(_ context.Context, from string, req []byte) ([]byte, error) {
-	d := wire.Decode(req)
-	gid := d.Uint()
+func (c *Cluster) onOpen(_ context.Context, from string, gid uint64) (struct{}, error) {
 	if t := c.groups.transport(gid); t != nil {
 		t.PeerOpened(from)
 	}
-	return nil, d.End()
+	return struct{}{}, nil
 }

@@ -1,6 +1,10 @@
 package mq
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"warren/internal/fields"
+)
 
 // Content is the encoding of a message in transit and in storage: its exchange and routing key, its property
 // bytes exactly as the client sent them, and its body. It is allocated once, when the content header arrives,
@@ -32,6 +36,13 @@ func ContentIn(buf []byte, exchange, routingKey string, properties []byte) Conte
 	c = append(c, routingKey...)
 	c = binary.BigEndian.AppendUint32(c, uint32(len(properties)))
 	return append(c, properties...)
+}
+
+// Layout lists a content with its length, for a request or a response. A decoded one aliases the input.
+func (c *Content) Layout(codec *fields.Codec) {
+	codec.Bytes(c)
+	_, isValid := ParseContent(*c)
+	codec.Require(isValid)
 }
 
 // ParseContent checks that b is laid out as a Content. It copies nothing.

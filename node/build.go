@@ -174,8 +174,8 @@ func (p *preparedNode) build() (*Node, error) {
 	c.Handle(frameHandler{n.broker, n.recorder, n.clock})
 	c.OnJoin(n.admitNode)
 	c.OnFullFollower(n.giveWayToFollower)
-	c.OnCall(peers.Applied, n.groups.OnApplied)
-	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
+	groups.AppliedCall.Handle(c, n.groups.OnApplied)
+	groups.NonMemberCall.Handle(c, n.groups.OnNonMemberQuery)
 	n.buildServices(p.plan)
 	if watch := cfg.Tuning.WatchQueues; watch != nil {
 		watch(n.visitQueues)

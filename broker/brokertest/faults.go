@@ -14,6 +14,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/storage/vfs"
 )
@@ -202,25 +203,25 @@ func (h *Cluster) DropFrames(kind byte, node *Node) (restore func()) {
 }
 
 // IsCall reports whether a frame is a request of the given kind.
-func IsCall(frame []byte, kind byte) bool {
+func IsCall(frame []byte, kind remote.Kind) bool {
 	if frame[0] != peer.FrameCall {
 		return false
 	}
 	p := fields.Read(frame[1:])
 	p.Uint() // request id
-	return p.Byte() == kind
+	return p.Byte() == kind.Number()
 }
 
 // DelayCall holds back the next request of the given kind for which matches returns true. matches gets a
 // reader positioned at the request's group. The returned channel then receives a function that delivers the
 // request.
-func (h *Cluster) DelayCall(kind byte, matches func(p *fields.Reader) bool) <-chan func() {
+func (h *Cluster) DelayCall(kind remote.Kind, matches func(p *fields.Reader) bool) <-chan func() {
 	held := make(chan func(), 1)
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	h.DropFrame = func(from, to mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
-		if p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != kind || !matches(&p) {
+		if p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != kind.Number() || !matches(&p) {
 			return false
 		}
 		h.DropFrame, f = nil, slices.Clone(f)

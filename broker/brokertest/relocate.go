@@ -46,7 +46,7 @@ func (h *Cluster) DeclareWithMessages(t *testing.T, d mq.QueueDeclare) *Client {
 
 // DelayStep calls DelayCall for a relocation step that is sent to the destination group.
 func (h *Cluster) DelayStep(step queue.Step) <-chan func() {
-	return h.DelayCall(peer.CallStep, func(p *fields.Reader) bool {
+	return h.DelayCall(peer.KindStep, func(p *fields.Reader) bool {
 		_, _ = p.Uint(), p.Uint() // group and queue
 		return queue.Step(p.Byte()) == step
 	})

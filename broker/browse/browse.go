@@ -2,7 +2,6 @@ package browse
 
 import (
 	"bytes"
-	"fmt"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -29,19 +28,13 @@ type Query struct {
 	Acknowledged bool
 }
 
-// Append encodes the query.
-func (q *Query) Append(b []byte) []byte {
-	b = fields.AppendBool(fields.AppendUint(b, uint64(q.From)), q.Newest)
-	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, q.Skip), q.Count), q.BodyBytes)
-	b = fields.AppendBool(fields.AppendBool(fields.AppendString(b, q.Search), q.Bare), q.ByDue)
-	return fields.AppendBool(fields.AppendBool(b, q.Stored), q.Acknowledged)
-}
-
-// ReadQuery decodes the output of Query.Append.
-func ReadQuery(p *fields.Reader) Query {
-	q := Query{From: mq.Seq(p.Uint()), Newest: p.Bool(), Skip: p.Uint(), Count: p.Uint(), BodyBytes: p.Uint(), Search: p.Text()}
-	q.Bare, q.ByDue, q.Stored, q.Acknowledged = p.Bool(), p.Bool(), p.Bool(), p.Bool()
-	return q
+// Layout lists the fields of the request.
+func (q *Query) Layout(c *fields.Codec) {
+	c.Uint(&q.From)
+	c.Bool(&q.Newest)
+	c.Uint(&q.Skip, &q.Count, &q.BodyBytes)
+	c.Text(&q.Search)
+	c.Bool(&q.Bare, &q.ByDue, &q.Stored, &q.Acknowledged)
 }
 
 // State is the state of a message in a queue.
@@ -64,13 +57,13 @@ func (s State) String() string {
 type Message struct {
 	Seq         mq.Seq // its position
 	State       State
-	Redelivered bool   // the redelivered flag of its current or next delivery
-	Deliveries  uint32 // a lower bound: only some queues count every delivery
-	DueMs       int64  // time of its next attempt; 0 if none or unknown
-	AckedMs     int64  // the latest time at which it may have been acknowledged; set only in that state
-	BodyBytes   int    // size of the whole body
-	DeadLetter  bool   // the broker, not a publisher, wrote its x-death header; set only with Query.Stored
-	Content     mq.Content
+	Redelivered bool       // the redelivered flag of its current or next delivery
+	Deliveries  uint32     // a lower bound: only some queues count every delivery
+	DueMs       int64      // time of its next attempt; 0 if none or unknown
+	AckedMs     int64      // the latest time at which it may have been acknowledged; set only in that state
+	BodyBytes   int        // size of the whole body
+	DeadLetter  bool       // the broker, not a publisher, wrote its x-death header; set only with Query.Stored
+	Content     mq.Content // with at most Query.BodyBytes of its body
 }
 
 // Flags in the encoded state byte.
@@ -79,25 +72,31 @@ const (
 	stateDeadLetter = 0x40
 )
 
-// Append encodes the message, with at most bodyBytes of its body.
-func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
-	b = fields.AppendUint(b, uint64(m.Seq))
+func (m *Message) layout(c *fields.Codec) {
 	state := byte(m.State)
 	if m.DeadLetter {
 		state |= stateDeadLetter
 	}
 	if m.DueMs != 0 {
-		b = fields.AppendUint(append(b, state|stateDue), uint64(m.DueMs))
-	} else {
-		b = append(b, state)
+		state |= stateDue
+	}
+
+	c.Uint(&m.Seq)
+	c.Byte(&state)
+	if c.IsDecoding() {
+		m.State, m.DeadLetter = State(state&^(stateDue|stateDeadLetter)), state&stateDeadLetter != 0
+	}
+	if state&stateDue != 0 {
+		c.Uint(&m.DueMs)
 	}
 	if m.State == Acknowledged {
-		b = fields.AppendInt(b, m.AckedMs)
+		c.Int(&m.AckedMs)
 	}
-	b = fields.AppendBool(b, m.Redelivered)
-	b = fields.AppendUint(fields.AppendUint(b, uint64(m.Deliveries)), uint64(m.BodyBytes))
-	end := len(m.Content) - m.BodyBytes + int(min(bodyBytes, uint64(m.BodyBytes)))
-	return fields.AppendBytes(b, m.Content[:end])
+
+	c.Bool(&m.Redelivered)
+	c.Uint(&m.Deliveries)
+	c.Uint(&m.BodyBytes)
+	m.Content.Layout(c)
 }
 
 // Page is the response to a Query.
@@ -107,28 +106,11 @@ type Page struct {
 	Scanned  uint64 // number of messages examined
 }
 
-// ReadPage decodes a response: Next, Scanned and the messages.
-func ReadPage(b []byte) (page Page, err error) {
-	p := fields.Read(b)
-	page.Next, page.Scanned = mq.Seq(p.Uint()), p.Uint()
-	for p.More() && p.Err() == nil {
-		m := Message{Seq: mq.Seq(p.Uint()), State: State(p.Byte())}
-		m.State, m.DeadLetter = m.State&^stateDeadLetter, m.State&stateDeadLetter != 0
-		if m.State&stateDue != 0 {
-			m.State, m.DueMs = m.State&^stateDue, int64(p.Uint())
-		}
-		if m.State == Acknowledged {
-			m.AckedMs = p.Int()
-		}
-		m.Redelivered, m.Deliveries, m.BodyBytes = p.Bool(), uint32(p.Uint()), int(p.Uint())
-		c, valid := mq.ParseContent(p.Bytes())
-		if !valid {
-			return page, fmt.Errorf("message %d of an answer is malformed", m.Seq)
-		}
-		m.Content = c
-		page.Messages = append(page.Messages, m)
-	}
-	return page, p.Err()
+// Layout lists the fields of the response.
+func (p *Page) Layout(c *fields.Codec) {
+	c.Uint(&p.Next)
+	c.Uint(&p.Scanned)
+	c.ToEnd(&p.Messages, (*Message).layout)
 }
 
 // Match reports whether text occurs in a message's routing key, properties, headers or body. It is

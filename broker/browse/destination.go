@@ -23,23 +23,18 @@ type Destination struct {
 	Copy uint64
 }
 
-// Append encodes the destination for frames and logs.
-func (d *Destination) Append(b []byte) []byte {
-	b = fields.AppendBool(fields.AppendString(b, d.Queue), d.Returns)
-	b = fields.AppendBool(fields.AppendString(fields.AppendString(b, d.Exchange), d.Key), d.OwnKey)
-	return fields.AppendUint(b, d.Copy)
+// Layout lists the fields for frames and logs.
+func (d *Destination) Layout(c *fields.Codec) {
+	c.Text(&d.Queue)
+	c.Bool(&d.Returns)
+	c.Text(&d.Exchange, &d.Key)
+	c.Bool(&d.OwnKey)
+	c.Uint(&d.Copy)
+	c.Require(max(len(d.Queue), len(d.Exchange), len(d.Key)) <= maxNameBytes)
 }
 
+// maxNameBytes is the size of the longest name that a message can have.
 const maxNameBytes = 255
-
-// ReadDestination decodes the output of Append. It fails p if a name is too long for a message.
-func ReadDestination(p *fields.Reader) Destination {
-	d := Destination{Queue: p.Text(), Returns: p.Bool(), Exchange: p.Text(), Key: p.Text(), OwnKey: p.Bool(), Copy: p.Uint()}
-	if max(len(d.Queue), len(d.Exchange), len(d.Key)) > maxNameBytes {
-		p.Fail()
-	}
-	return d
-}
 
 // Origin returns the queue, other than currentQueue, that most recently dead-lettered a message, or "".
 func Origin(c mq.Content, currentQueue string) string {

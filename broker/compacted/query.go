@@ -2,12 +2,12 @@ package compacted
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
-	"warren/mq"
+	"warren/internal/remote"
 )
 
 // Limits on one page. The leader selects it while it holds its lock.
@@ -44,15 +44,14 @@ type Page struct {
 	size    int // of Entries
 }
 
-func (q *Query) append(b []byte) []byte {
-	b = fields.AppendString(fields.AppendString(fields.AppendString(b, q.Prefix), q.From), q.Filter)
-	b = fields.AppendUint(fields.AppendInt(b, q.DueBy), uint64(min(max(q.Limit, 0), pageEntries)))
-	return fields.AppendBool(fields.AppendBool(b, q.WithContent), q.exact)
-}
+// CallRead reads a page of a compacted queue. It needs the route ToQueueLarge.
+var CallRead = remote.New(peer.KindReadKeys, (*Query).layout, (*Page).layout)
 
-// ReadQuery decodes the request of a peer.CallReadKeys.
-func ReadQuery(p *fields.Reader) Query {
-	return Query{Prefix: p.Text(), From: p.Text(), Filter: p.Text(), DueBy: p.Int(), Limit: int(p.UpTo(pageEntries)), WithContent: p.Bool(), exact: p.Bool()}
+func (q *Query) layout(c *fields.Codec) {
+	c.Text(&q.Prefix, &q.From, &q.Filter)
+	c.Int(&q.DueBy)
+	c.UpTo(pageEntries, &q.Limit)
+	c.Bool(&q.WithContent, &q.exact)
 }
 
 // Select returns the first page of the query's entries, without their contents.
@@ -103,30 +102,14 @@ func (p *Page) add(q *Query, e *Entry) bool {
 	return true
 }
 
-// Append encodes the page.
-func (p *Page) Append(b []byte) []byte {
-	b = slices.Grow(b, 64+len(p.Next)+p.size+32*len(p.Entries))
-	b = fields.AppendString(fields.AppendBool(b, p.More), p.Next)
-	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, p.Count), p.Bytes), p.garbage)
-	b = fields.AppendUint(b, uint64(len(p.Entries)))
-	for i := range p.Entries {
-		b = fields.AppendBytes(p.Entries[i].AppendTo(b), p.Entries[i].Content)
-	}
-	return b
-}
-
-// parsePage decodes the output of Append. The contents alias b.
-func parsePage(b []byte) (Page, error) {
-	p := fields.Read(b)
-	page := Page{More: p.Bool(), Next: p.Text(), Count: p.Uint(), Bytes: p.Uint(), garbage: p.Uint()}
-	page.Entries = make([]Entry, p.Count())
-	for i := range page.Entries {
-		page.Entries[i] = queue.ReadEntry(&p)
-		if content := p.Bytes(); len(content) > 0 {
-			page.Entries[i].Content = mq.Content(slices.Clip(content))
-		}
-	}
-	return page, p.Err()
+func (p *Page) layout(c *fields.Codec) {
+	c.Bool(&p.More)
+	c.Text(&p.Next)
+	c.Uint(&p.Count, &p.Bytes, &p.garbage)
+	c.List(&p.Entries, func(e *Entry, c *fields.Codec) {
+		e.Layout(c)
+		c.Bytes(&e.Content)
+	})
 }
 
 // seekMatch reports whether a key matches an MQTT topic filter. Every key matches the empty filter. If the key does

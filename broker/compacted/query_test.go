@@ -29,8 +29,10 @@ func indexOf(keys []string) *queue.Index {
 // selectAll reads all pages of a query through their encoding.
 func selectAll(x *queue.Index, q Query) (keys []string, pages int) {
 	for more := true; more; pages++ {
-		received := ReadQuery(new(fields.Read(q.append(nil))))
-		page, err := parsePage(received.Select(x).Append(nil))
+		var received Query
+		var page Page
+		_ = fields.Decode(fields.Encode(nil, q.layout), received.layout)
+		err := fields.DecodeAll(fields.Encode(nil, received.Select(x).layout), page.layout)
 		if err != nil {
 			panic(err)
 		}

@@ -6,7 +6,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -61,12 +60,10 @@ func (s *Store) readPage(ctx context.Context, q *meta.Queue, query *Query) (Page
 			return Page{}, s.options.Peers.ClientError(ctx, q.Group, ctx.Err())
 		}
 	}
-	request := query.append(fields.AppendUint(nil, uint64(q.ID)))
-	response, err := s.options.Peers.CallLeaderLarge(ctx, peer.CallReadKeys, func() mq.GroupID { return q.Group }, request)
-	if err != nil {
-		return Page{}, err
-	}
-	return parsePage(response)
+
+	limited := *query
+	limited.Limit = min(max(query.Limit, 0), pageEntries)
+	return CallRead.Send(ctx, s.options.Peers.ToQueueLarge(q.ID, peer.In(q.Group)), limited)
 }
 
 func (s *Store) readSlotsOf(g mq.GroupID) chan struct{} {
@@ -85,6 +82,6 @@ func (s *Store) AwaitArrival(ctx context.Context, name Name, seq mq.Seq) error {
 	if q == nil || seq == 0 {
 		return nil
 	}
-	_, err := s.options.Peers.CallLeader(ctx, peer.CallKeyArrival, q.Group, fields.AppendUint(fields.AppendUint(nil, uint64(q.ID)), uint64(seq)))
+	_, err := peer.CallKeyArrival.Send(ctx, s.options.Peers.ToQueue(q.ID, peer.In(q.Group), nil), seq)
 	return err
 }

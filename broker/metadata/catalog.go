@@ -3,13 +3,12 @@ package metadata
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -24,26 +23,20 @@ func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, e
 
 // commit is like Propose, but always uses the log.
 func (m *Replica) commit(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	r, err := m.peers.CallLeader(ctx, peer.CallPropose, mq.MetadataGroup, meta.AppendOps(nil, ops...))
+	r, err := proposeCall.Send(ctx, m.peers.ToMetadata(), meta.AppendOps(nil, ops...))
 	if err != nil {
 		return nil, err
 	}
 	return m.awaitResults(ctx, r, len(ops))
 }
 
-// awaitResults decodes the leader's response to count operations, and waits until this node has applied them.
-func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) ([]meta.Result, error) {
-	p := fields.Read(response)
-	index := p.Uint()
-	results, err := meta.ParseResults(p.Rest())
-	if err != nil {
-		return nil, fmt.Errorf("response of the metadata leader: %w", err)
-	}
-	if len(results) != count {
+// awaitResults checks the leader's response to count operations, and waits until this node has applied them.
+func (m *Replica) awaitResults(ctx context.Context, r committed, count int) ([]meta.Result, error) {
+	if len(r.results) != count {
 		return nil, errors.New("response of the metadata leader: wrong number of results")
 	}
-	m.advanceVisibleIndex(index)
-	return results, m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, index))
+	m.advanceVisibleIndex(r.index)
+	return r.results, m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, r.index))
 }
 
 // AwaitVisible blocks until every live node has applied the metadata up to index. A client that is told an
@@ -63,7 +56,7 @@ func (m *Replica) AwaitLoggedVisible(ctx context.Context, index uint64) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	_, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(fields.AppendUint(nil, readVisible), index))
+	_, err := visibleCall.Send(ctx, m.peers.ToMetadata(), index)
 	if err == nil {
 		m.advanceVisibleIndex(index)
 	}
@@ -82,19 +75,18 @@ func (m *Replica) ReadIndex(ctx context.Context) error {
 	if m.Lease.Check() {
 		return nil
 	}
-	return m.awaitLeaderIndex(ctx, nil)
+	return m.awaitLeaderIndex(ctx, CallReadIndex)
 }
 
-// awaitLeaderIndex sends a CallReadIndex, and waits until this node has applied the index in the response.
-func (m *Replica) awaitLeaderIndex(ctx context.Context, request []byte) error {
+// awaitLeaderIndex asks the leader for an index, and waits until this node has applied that.
+func (m *Replica) awaitLeaderIndex(ctx context.Context, call remote.Call[struct{}, uint64]) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	r, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, request)
+	index, err := call.Send(ctx, m.peers.ToMetadata(), struct{}{})
 	if err != nil {
 		return err
 	}
-	p := fields.Read(r)
-	return m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, p.Uint()))
+	return m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, index))
 }
 
 // Current returns a View that has every change that was acknowledged before the call. Without a valid lease
@@ -117,7 +109,7 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 // accept messages for a new queue, and drop one that has been relocated. Located writes to the log only during
 // a relocation, so it also works on full disks.
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
-	err := m.awaitLeaderIndex(ctx, fields.AppendUint(nil, readCommitted))
+	err := m.awaitLeaderIndex(ctx, committedCall)
 	if err == nil && m.View().HasPendingRelocation() {
 		_, err = m.Propose(ctx) // it is applied after all committed entries
 	}

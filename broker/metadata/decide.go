@@ -38,7 +38,7 @@ func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	response, err := m.peers.Call(ctx, m.peers.Self(), peer.CallPropose, meta.AppendOps(nil, ops...))
+	response, err := proposeCall.Send(ctx, m.peers.ToNode(m.peers.Self()), meta.AppendOps(nil, ops...))
 	if err != nil {
 		return fmt.Errorf("commit the decision of the metadata leader: %w", err)
 	}

@@ -92,13 +92,13 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 		// A retry has no operations. It is applied after the first request if that is ever committed (see
 		// propose), and its response confirms that every live node has applied both.
 		requests := 0
-		response, err := m.peers.CallLeaderFunc(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
+		response, err := proposeCall.SendFunc(ctx, m.peers.ToMetadata(), func() []byte {
 			requests++
 			if requests > 1 {
 				return nil
 			}
 			return meta.AppendOps(nil, ops...)
-		}, nil)
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 )
 
 // propose queues the operations of one request. They are committed in one entry with those of other requests,
@@ -18,6 +17,10 @@ import (
 // an entry of an earlier term that can no longer be committed. Each entry records the term in which it was
 // built, and has no effect if it is appended in a later term.
 func (m *Replica) propose(req peer.Request, ops []byte) {
+	if _, v := m.leaderState(); v == nil {
+		req.NotLeader()
+		return
+	}
 	if m.View().IsForgotten(req.From) { // the node will soon learn that it was removed
 		req.TryAgain()
 		return
@@ -173,10 +176,10 @@ func (m *Replica) respondWhenVisible(v *visibility, req peer.Request, index uint
 			return
 		}
 	}
-	reply := meta.AppendResults(fields.AppendUint(nil, index), results)
+	reply := proposeCall.AppendResponse(nil, committed{index: index, results: results})
 	v.whenVisible(index, func(visible bool) {
 		if visible {
-			req.OK(reply)
+			req.OKJoined(reply, nil)
 		} else {
 			req.TryAgain() // the change is committed; the retry finds it applied, and the next leader confirms its visibility
 		}

@@ -228,10 +228,8 @@ func (m *Replica) Lead(term uint64) {
 	m.leaderTerm, m.digests.lastLedTerm = term, term
 	m.visibility = newVisibility(m.peers, m.View(), m.slog)
 	m.mu.Unlock()
-	f := fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term)
-	m.peers.Send(m.peers.Self(), f)
-	for _, p := range m.peers.Peers() {
-		m.peers.Send(p, append([]byte(nil), f...))
+	for _, to := range append([]mq.NodeID{m.peers.Self()}, m.peers.Peers()...) {
+		m.peers.Send(to, peer.LeadFrame(mq.MetadataGroup, term))
 	}
 	m.slog.Debug("serving as leader", "term", term)
 }
@@ -244,7 +242,7 @@ func (m *Replica) Follow() {
 	m.mu.Unlock()
 	if v != nil {
 		v.close()
-		peer.Resign(m.peers, mq.MetadataGroup, nil)
+		peer.Resign(m.peers, mq.MetadataGroup, peer.Resignation{})
 		m.slog.Debug("stopped serving as leader")
 	}
 }
@@ -265,7 +263,7 @@ func (m *Replica) lastLedTerm() uint64 {
 // PeerUp is called when a connection to a node is established.
 func (m *Replica) PeerUp(id mq.NodeID) {
 	if term, v := m.leaderState(); v != nil {
-		m.peers.Send(id, fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term))
+		m.peers.Send(id, peer.LeadFrame(mq.MetadataGroup, term))
 	}
 }
 
@@ -282,83 +280,6 @@ func (m *Replica) HandleApplied(from mq.NodeID, p *fields.Reader) {
 	if _, v := m.leaderState(); v != nil && p.Err() == nil {
 		v.recordApplied(from, index, levelReport{int(min(level, math.MaxInt32)), holds})
 	}
-}
-
-// Serve handles a request to the metadata leader.
-func (m *Replica) Serve(req peer.Request, kind byte, p *fields.Reader) {
-	_, v := m.leaderState()
-	if v == nil {
-		req.NotLeader()
-		return
-	}
-	switch kind {
-	case peer.CallReadIndex:
-		// The lease guarantees that no other node leads, so every acknowledged change is applied here.
-		if !m.log.Lease() {
-			req.TryAgain()
-			return
-		}
-		m.serveReadIndex(v, req, p)
-	case peer.CallPropose:
-		m.propose(req, p.Rest())
-	default:
-		req.Fail(peer.ErrFrame)
-	}
-}
-
-// Modes of CallReadIndex. A request without a mode is readPlain.
-const (
-	readPlain     = iota
-	readLease     // request a View lease; its milliseconds follow the index in the response
-	readVisible   // respond once every live node has applied the index that follows
-	readCommitted // respond once the leader has applied all that is committed
-)
-
-// serveReadIndex responds with the leader's applied index. The Raft lease must hold.
-func (m *Replica) serveReadIndex(v *visibility, req peer.Request, p *fields.Reader) {
-	mode := uint64(readPlain)
-	if p.More() {
-		mode = p.Uint()
-	}
-	switch mode {
-	case readLease:
-		index, duration := v.grantLease(req.From, m.View)
-		req.OK(fields.AppendUint(fields.AppendUint(nil, index), uint64(duration.Milliseconds())))
-	case readVisible:
-		index := p.Uint()
-		if p.Err() != nil {
-			req.Fail(peer.ErrFrame)
-			return
-		}
-		if index > m.View().Index() { // the caller applied it before the leader
-			req.TryAgain()
-			return
-		}
-		v.whenVisible(index, func(visible bool) {
-			if visible {
-				req.OK(fields.AppendUint(nil, index))
-			} else {
-				req.TryAgain()
-			}
-		})
-	case readCommitted:
-		go m.respondWhenApplied(req, m.log.CommitIndex())
-	default:
-		req.OK(fields.AppendUint(nil, m.View().Index()))
-	}
-}
-
-// respondWhenApplied responds with the index of a View that has all entries up to commitIndex. A follower may apply an
-// entry before the leader does, but never one that the leader has not committed.
-func (m *Replica) respondWhenApplied(req peer.Request, commitIndex uint64) {
-	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
-	defer cancel()
-	err := m.log.WaitApplied(ctx, commitIndex)
-	if err != nil {
-		req.TryAgain()
-		return
-	}
-	req.OK(fields.AppendUint(nil, m.View().Index()))
 }
 
 func (m *Replica) isStopped() bool {

@@ -243,8 +243,9 @@ func TestCommittedReadWaitsForLeaderToApply(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		log.commitIndex = 1
-		request := fields.Read(fields.AppendUint(nil, readCommitted))
-		m.Serve(peer.Request{Lane: lane, From: "a"}, peer.CallReadIndex, &request)
+		var handlers peer.Handlers
+		m.Register(&handlers)
+		handlers.Serve(peer.Request{Lane: lane, From: "a"}, committedCall.Number(), committedCall.AppendRequest(nil, struct{}{}))
 		synctest.Wait()
 		before, _ := lane.countResponses()
 		m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}})

@@ -10,7 +10,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/elapsed"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -248,19 +247,14 @@ func (l *ViewLease) renew() error {
 	l.cancelRequest = cancel
 	l.mu.Unlock()
 	sentAt := l.now()
-	r, err := l.meta.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(nil, readLease))
+	granted, err := leaseCall.Send(ctx, l.meta.peers.ToMetadata(), struct{}{})
 	if err != nil {
 		return err
 	}
-	p := fields.Read(r)
-	index := p.Uint()
-	term := time.Duration(min(p.Uint(), uint64(ViewLeaseTerm.Milliseconds()))) * time.Millisecond
-	if p.Err() != nil {
-		return p.Err()
-	}
+	term := time.Duration(min(granted.termMs, uint64(ViewLeaseTerm.Milliseconds()))) * time.Millisecond
 	applyCtx, stop := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer stop()
-	if err := l.meta.Await(applyCtx, index); err != nil {
+	if err := l.meta.Await(applyCtx, granted.index); err != nil {
 		return err
 	}
 	if err := l.meta.clock.AwaitCheck(applyCtx); err != nil {

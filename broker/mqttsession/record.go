@@ -64,28 +64,35 @@ type record struct {
 	willDelay  time.Duration
 }
 
-// encode returns the header of the record's entry. Later versions may append fields.
-func (r *record) encode() string {
-	b := make([]byte, 0, 64)
-	b = fields.AppendUint(fields.AppendUint(b, uint64(r.owner.incarnation)), r.owner.number)
-	for _, flag := range [...]bool{r.online, r.editing, r.persistent, r.hasQueue} {
-		b = fields.AppendBool(b, flag)
-	}
-	b = fields.AppendInt(append(b, r.takeovers, byte(r.will)), r.sinceMs)
-	b = fields.AppendInt(fields.AppendInt(b, r.expiry.Milliseconds()), r.willDelay.Milliseconds())
-	return string(fields.AppendString(b, r.user))
+func (id *connectionID) layout(c *fields.Codec) {
+	c.Uint(&id.incarnation)
+	c.Uint(&id.number)
 }
 
-func decodeRecord(header string) (record, error) {
-	p := fields.Read([]byte(header))
-	r := record{
-		owner:  connectionID{mq.IncarnationID(p.Uint()), p.Uint()},
-		online: p.Bool(), editing: p.Bool(), persistent: p.Bool(), hasQueue: p.Bool(),
-		takeovers: p.Byte(), will: willState(p.Byte()), sinceMs: p.Int(),
-		expiry: time.Duration(p.Int()) * time.Millisecond, willDelay: time.Duration(p.Int()) * time.Millisecond,
-		user: p.Text(),
-	}
-	if err := p.Err(); err != nil {
+// layout lists the header of the record's entry. Later versions may append fields.
+func (r *record) layout(c *fields.Codec) {
+	r.owner.layout(c)
+	c.Bool(&r.online, &r.editing, &r.persistent, &r.hasQueue)
+	c.Byte(&r.takeovers)
+	c.Byte(&r.will)
+	c.Int(&r.sinceMs)
+	c.Field(&r.expiry, appendMilliseconds, readMilliseconds)
+	c.Field(&r.willDelay, appendMilliseconds, readMilliseconds)
+	c.Text(&r.user)
+}
+
+func appendMilliseconds(dst []byte, d time.Duration) []byte {
+	return fields.AppendInt(dst, d.Milliseconds())
+}
+
+func readMilliseconds(p *fields.Reader) time.Duration {
+	return time.Duration(p.Int()) * time.Millisecond
+}
+
+func (r *record) encode() string { return string(fields.Encode(make([]byte, 0, 64), r.layout)) }
+
+func decodeRecord(header string) (r record, _ error) {
+	if err := fields.Decode([]byte(header), r.layout); err != nil {
 		return record{}, fmt.Errorf("decode the record of an MQTT client: %w", err)
 	}
 	return r, nil

@@ -6,7 +6,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/internal/fields"
-	"warren/mq"
+	"warren/internal/remote"
 	"warren/mq/mqtt"
 )
 
@@ -92,29 +92,38 @@ func (m *Manager) askToClose(ctx context.Context, id connectionID, reason mqtt.E
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerWait)
 	defer cancel()
-	request := fields.AppendUint(fields.AppendUint([]byte{byte(reason)}, uint64(id.incarnation)), id.number)
-	response, err := m.Peers.Call(ctx, node, peer.CallMQTTClose, request)
-	return err == nil && new(fields.Read(response)).Bool()
+	wasOpen, _ = closeCall.Send(ctx, m.Peers.ToNode(node), closeRequest{reason, id})
+	return wasOpen
 }
 
-// Serve responds to a peer.CallMQTTClose. It does not block.
-func (m *Manager) Serve(request peer.Request, p *fields.Reader) {
-	reason, id := mqtt.End(p.Byte()), connectionID{mq.IncarnationID(p.Uint()), p.Uint()}
-	if p.Err() != nil {
-		request.Fail(peer.ErrFrame)
-		return
-	}
-	c := m.findClient(id)
+// closeCall closes a connection and releases its session, and reports whether it was open.
+var closeCall = remote.New(peer.KindMQTTClose, (*closeRequest).layout, fields.Bool)
+
+type closeRequest struct {
+	reason mqtt.End
+	id     connectionID
+}
+
+func (r *closeRequest) layout(c *fields.Codec) {
+	c.Byte(&r.reason)
+	r.id.layout(c)
+}
+
+// Register adds the handler of takeovers.
+func (m *Manager) Register(t *peer.Handlers) { t.Add(closeCall, m.serveClose) }
+
+func (m *Manager) serveClose(request peer.Request, r closeRequest) {
+	c := m.findClient(r.id)
 	if c == nil {
-		request.OK(fields.AppendBool(nil, false))
+		request.OK(closeCall, false)
 		return
 	}
 	go func() { // ends within ownerWait
-		wasOpen := c.notify(reason)
+		wasOpen := c.notify(r.reason)
 		if !c.awaitRelease(closeWait) {
 			c.Close(mqtt.Disconnect{})
 			c.awaitRelease(ownerWait - closeWait)
 		}
-		request.OK(fields.AppendBool(nil, wasOpen))
+		request.OK(closeCall, wasOpen)
 	}()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -21,15 +22,41 @@ const (
 	electionWait = 5 * time.Second
 )
 
-// Notify sends a request without a caller.
-func Notify(lane Lane, to mq.NodeID, kind byte, g mq.GroupID, body []byte) {
-	lane.Send(to, append(appendCall(nil, 0, kind, g), body...))
+var (
+	// CallVerify responds once a majority of the replicas has confirmed the shard's leader.
+	CallVerify = remote.New(KindVerify, fields.Nothing, fields.Nothing)
+	// CallResigned tells a node that the sender has stopped leading a group. It has no response.
+	CallResigned = remote.New(KindResigned, (*Resignation).layout, fields.Nothing)
+)
+
+// Resignation is what the leader of a term leaves to the next one. That of the metadata is empty.
+type Resignation struct {
+	Term   uint64
+	Queues []QueueUndelivered
 }
 
-// Resign tells all nodes, including this one, that this node has stopped leading g. body is for the next leader.
-func Resign(lane Lane, g mq.GroupID, body []byte) {
+// QueueUndelivered is the list of one queue.
+type QueueUndelivered struct {
+	Queue mq.QueueID
+	Undelivered
+}
+
+func (r *Resignation) layout(c *fields.Codec) {
+	if !c.Follows(r.Term != 0) {
+		return
+	}
+
+	c.Uint(&r.Term)
+	c.ToEnd(&r.Queues, func(q *QueueUndelivered, c *fields.Codec) {
+		c.Uint(&q.Queue)
+		q.Undelivered.layout(c)
+	})
+}
+
+// Resign tells all nodes, including this one, that this node has stopped leading g.
+func Resign(lane Lane, g mq.GroupID, r Resignation) {
 	for _, to := range append(lane.Peers(), lane.Self()) {
-		Notify(lane, to, CallResigned, g, body)
+		lane.Send(to, CallResigned.AppendRequest(appendCall(nil, noCaller, CallResigned.Number(), g), r))
 	}
 }
 
@@ -52,7 +79,7 @@ func (ps *Peers) Verify(ctx context.Context, g mq.GroupID) bool {
 	if !ok {
 		return false
 	}
-	_, err := ps.calls.call(ctx, leader.Node, CallVerify, g, fields.AppendUint(nil, 0), nil)
+	_, err := CallVerify.Send(ctx, aboutQueue(noQueue, ps.calls.toReplica(leader.Node, g)), struct{}{})
 	return err == nil
 }
 
@@ -101,7 +128,7 @@ func ServeVerify(req Request, log GroupLog) {
 		if log.VerifyLeader(ctx) != nil {
 			req.NotLeader()
 		} else {
-			req.OK(nil)
+			req.Done()
 		}
 	}()
 }

@@ -8,7 +8,7 @@
 //
 // Invariants:
 //   - Frames between two nodes arrive in order, or both nodes see the connection fail (see Lane).
-//   - CallLeader may send a request more than once, so its handler must tolerate duplicates.
+//   - A route to a leader may send a request more than once, so its handler must tolerate duplicates.
 //   - Request IDs and loan numbers start at random values, so that a restarted process does not mistake its
 //     predecessor's for its own.
 //   - The previous release ignores trailing fields, so new fields go at the end of a frame.

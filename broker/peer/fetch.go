@@ -166,8 +166,7 @@ func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, offset in
 	ctx, cancel := context.WithTimeout(ctx, PieceTimeout)
 	defer cancel()
 	piece := body[offset:min(offset+ps.pieceBytes, len(body))]
-	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(offset)), uint64(len(piece)))
-	r, err := ps.calls.call(ctx, m.Lender, CallFetch, mq.MetadataGroup, q, nil)
+	r, err := CallFetch.Send(ctx, ps.ToNode(m.Lender), Piece{Loan: m.Number, Offset: uint64(offset), Bytes: uint64(len(piece))})
 	switch {
 	case err != nil:
 		return err

@@ -8,6 +8,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/internal/budget"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -74,11 +75,16 @@ func (f *Flow) To(node mq.NodeID) *Destination {
 	return stored.(*Destination)
 }
 
-// ServeWindow responds to a CallWindow once the account has space.
-func (f *Flow) ServeWindow(req Request) {
-	f.WhenSpace(func() {
-		req.OK(fields.AppendUint(fields.AppendUint(nil, uint64(f.windowBytes())), uint64(f.LinkBytes())))
-	})
+// CallWindow responds when a node has memory for more deliveries.
+var CallWindow = remote.New(KindWindow, fields.Nothing, (*FlowLimits).layout)
+
+// FlowLimits is the response to CallWindow.
+type FlowLimits struct{ WindowBytes, LinkBytes int }
+
+func (l *FlowLimits) layout(c *fields.Codec) { c.Uint(&l.WindowBytes, &l.LinkBytes) }
+
+func (f *Flow) serveWindow(req Request, _ struct{}) {
+	f.WhenSpace(func() { req.OK(CallWindow, FlowLimits{WindowBytes: f.windowBytes(), LinkBytes: f.LinkBytes()}) })
 }
 
 // WhenSpace calls grant once the account has space, so that a peer may send more. It does not block.
@@ -141,10 +147,9 @@ func (d *Destination) sendWindowCallIfDue() {
 	if bytes < d.callBytes.Load() || !d.bytesSinceCall.CompareAndSwap(bytes, 0) {
 		return
 	}
-	d.calls.callAsync(d.node, CallWindow, mq.MetadataGroup, func(response []byte, err error) {
-		p := fields.Read(response)
-		if window, link := p.Uint(), p.Uint(); err == nil && p.Err() == nil {
-			d.resize(int(min(max(window, 1), windowBytesMax)), int(min(max(link, 1), dispatch.LinkBytes)))
+	d.calls.callAsync(d.node, CallWindow.Number(), func(response []byte, _ error) {
+		if l, err := CallWindow.ParseResponse(response); err == nil { // a failed call has no response
+			d.resize(min(max(l.WindowBytes, 1), windowBytesMax), min(max(l.LinkBytes, 1), dispatch.LinkBytes))
 		}
 		d.Frames.add(-int(bytes))
 		d.sendWindowCallIfDue() // the window may have shrunk, so that another call is already due

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -19,6 +20,14 @@ const (
 	// PieceBytes is the maximum size of one fetched piece.
 	PieceBytes = 256 << 10
 )
+
+// CallFetch returns a piece of a lent body.
+var CallFetch = remote.New(KindFetch, (*Piece).layout, fields.Raw)
+
+// Piece is the request of CallFetch.
+type Piece struct{ Loan, Offset, Bytes uint64 }
+
+func (p *Piece) layout(c *fields.Codec) { c.Uint(&p.Loan, &p.Offset, &p.Bytes) }
 
 var errNoSuchLoan = mq.Errorf(mq.NotFound, "no such body is lent to this node")
 
@@ -137,17 +146,7 @@ func (l *Bodies) Await(ctx context.Context) {
 	}
 }
 
-// Serve handles a CallFetch.
-func (l *Bodies) Serve(req Request, p *fields.Reader) {
-	number, offset, bytes := p.Uint(), p.Uint(), p.Uint()
-	if p.Err() != nil {
-		req.Fail(ErrFrame)
-		return
-	}
-	piece, err := l.readPiece(req.From, number, offset, bytes)
-	if err != nil {
-		req.Fail(err)
-		return
-	}
-	req.OK(piece)
+func (l *Bodies) serveFetch(req Request, p Piece) {
+	piece, err := l.readPiece(req.From, p.Loan, p.Offset, p.Bytes)
+	req.Respond(CallFetch, piece, err)
 }

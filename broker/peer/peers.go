@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"warren/internal/fields"
 	"warren/internal/tuning"
@@ -101,61 +100,6 @@ func (ps *Peers) FailCalls(node mq.NodeID) {
 
 // HandleReply handles a FrameReply.
 func (ps *Peers) HandleReply(p *fields.Reader) { ps.calls.handleReply(p) }
-
-// Call sends a request to one node, and waits for the response or the loss of the connection.
-func (ps *Peers) Call(ctx context.Context, to mq.NodeID, kind byte, body []byte) ([]byte, error) {
-	return ps.calls.call(ctx, to, kind, mq.MetadataGroup, body, nil)
-}
-
-// Barrier blocks until the frames that a node has sent to this one so far are handled or lost, or ctx is
-// done. The node need not lead g: any response follows those frames.
-func (ps *Peers) Barrier(ctx context.Context, to mq.NodeID, g mq.GroupID) {
-	_, _ = ps.calls.call(ctx, to, CallBarrier, g, fields.AppendUint(nil, 0), nil)
-}
-
-// CallLeader sends a request to the leader of g, and retries until it responds or ctx is done. The request
-// may be delivered more than once.
-func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body []byte) ([]byte, error) {
-	return ps.CallLeaderFunc(ctx, kind, g, func(mq.IncarnationID) []byte { return body }, nil)
-}
-
-// CallLeaderFunc calls CallLeaderOf with a fixed group.
-func (ps *Peers) CallLeaderFunc(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
-	return ps.CallLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, callbacks)
-}
-
-// CallLeaderOf sends a request that contains this node's incarnation to a group's leader, and retries like
-// CallLeader. callbacks may be nil. The request is rebuilt for each attempt, because a leader that knows a
-// newer incarnation always responds "try again" to the old one. The group is resolved again too, because the
-// queue may be relocated.
-func (ps *Peers) CallLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
-	for {
-		g := group()
-		if ps.isGroupGone(g) {
-			return nil, ErrGroupGone
-		}
-		leader, known, changed := ps.leaders.lookup(g)
-		wait := callRetryMax
-		if known {
-			call := ps.calls.start(pendingCall{to: leader.Node, group: g, toLeader: true, callbacks: callbacks}, kind, buildRequest(ps.IncarnationID()))
-			r, err := call.wait(ctx)
-			if !errors.Is(err, errRetry) {
-				return r, ps.ClientError(ctx, g, err)
-			}
-			wait = CallRetryMin
-		}
-		retry := time.NewTimer(wait)
-		select {
-		case <-changed:
-		case <-retry.C:
-		case <-ctx.Done():
-		}
-		retry.Stop()
-		if ctx.Err() != nil {
-			return nil, ps.ClientError(ctx, g, ctx.Err())
-		}
-	}
-}
 
 // ClientError converts a timeout of ctx to a client error. It returns other errors unchanged.
 func (ps *Peers) ClientError(ctx context.Context, g mq.GroupID, err error) error {

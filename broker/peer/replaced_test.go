@@ -26,7 +26,7 @@ func TestRequestLeavesReplacedLeaderThatStaysConnected(t *testing.T) {
 		lane := silentLane{sentTo: make(chan mq.NodeID, 4)}
 		ps := New(lane, func(mq.GroupID) bool { return false })
 		ps.SetLeader(1, "hung", 1)
-		go func() { _, _ = ps.CallLeader(t.Context(), CallVerify, 1, nil) }()
+		go func() { _, _ = CallVerify.Send(t.Context(), ps.ToShard(1), struct{}{}) }()
 		<-lane.sentTo
 
 		ps.SetLeader(1, "successor", 2)

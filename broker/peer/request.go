@@ -9,60 +9,8 @@ import (
 	"time"
 
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
-)
-
-// Kinds of requests. They go to a group's leader, unless marked "any node".
-const (
-	CallAttach        = 1 + iota // start a consumer
-	CallDetach                   // end a consumer
-	CallGet                      // take one message
-	CallStat                     // return a queue's counts
-	CallPurge                    // drop a queue's ready messages
-	CallPropose                  // metadata: commit operations
-	CallReadIndex                // metadata: return the leader's read index
-	CallDelayed                  // list the messages of a delayed exchange
-	CallCancelDelayed            // delete a delayed message
-	CallRecent                   // return the recent history of an exchange
-	CallRequester                // any node: check that a consumer of direct replies exists
-	CallRemove                   // delete a queue if it is unused, or empty
-	CallDigests                  // any node: return the digests of its replicas
-	CallCount                    // any node: count the connections or channels of a vhost or user
-	CallFetch                    // any node: return a piece of a referenced body
-	CallBrowse                   // read messages without changing the queue
-	CallNextDue                  // list the messages of a delayed exchange by due time
-	CallSendDelayed              // route a delayed message before it is due
-	CallMove                     // move, copy or delete messages
-	CallBackup                   // capture a group's queues, or read a capture
-	CallHold                     // any node: hold back traffic for a queue that is about to move
-	CallRelocate                 // move a queue to another group
-	CallBarrier                  // respond after all earlier frames, in both directions
-	CallStep                     // apply one step of a queue's move to this group
-	CallWithdraw                 // cancel an earlier CallGet that is still waiting
-	CallDemand                   // respond when a queue's demand for federated messages changes
-	CallStream                   // return a stream's statistics, a publishing ID and a stored offset
-	CallStreamRead               // any replica: seek or read in a stream's files
-	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
-	CallStreamBackup             // read the capture of a stream group
-	CallWindow                   // any node: respond when it has memory for more deliveries; see Flow
-	CallVerify                   // respond once a majority of the replicas has confirmed the leader
-	CallResigned                 // any node: the sender has stopped leading the group; there is no response
-	CallArrival                  // respond when the messages of a committed transaction are in their queues
-	CallRequireView              // commit the metadata index below which no leader may deliver from a queue
-	CallReadKeys                 // read a page of a compacted queue
-	CallKeyArrival               // respond when a message of a compacted queue is in the queues that it was handed over to
-	CallMQTTClose                // any node: close an MQTT connection, and release its session
-	CallCapacity                 // report whether a queue would accept a message now
-	CallListWaiting              // list the handovers of a vhost that wait for their destinations
-	CallDropWaiting              // drop some of the handovers that wait for certain queues
-	CallStandby                  // any node: capture or read a group for a standby, or wait for the end of the clients
-	CallMirror                   // commit a queue.MirrorStep
-	CallUndelivered              // list the messages of an arriving queue that no client has received; there is no response
-	CallStored                   // respond with the group's position, at once or when its responsive replicas have stored it
-	CallNeed                     // name an entry of another group on which the next batches rely; there is no response
-	CallChecked                  // any node: report on the check of the groups after a stop of all nodes
-	CallTrash                    // list, inspect, recall or erase kept messages
-	CallDiscard                  // like a CallMove that deletes, but a queue.Trashing precedes the arguments
 )
 
 // The first byte of a response.
@@ -73,27 +21,7 @@ const (
 	ResponseTryAgain  // the outcome is unknown; the request may be repeated
 )
 
-// The outcome of each message in a response to CallMove.
-const (
-	MessageMoved   = iota // or copied, or deleted
-	MessageGone           // the message had already left the queue
-	MessageHeld           // not moved: a consumer holds the message, or it is already being transferred
-	MessageRefused        // not moved: a destination queue is full
-	MessageLost           // not moved: there is no destination queue
-	MessageWaits          // the message is moved once a full destination queue accepts it
-)
-
-// ErrGroupGone is the client error for a transient queue whose node's incarnation has ended.
-var ErrGroupGone = mq.Errorf(mq.NotFound, "the node that hosted this queue is down")
-
 var errRetry = errors.New("ask again")
-
-// Delays before a request is repeated: after a response that asks for a retry,
-// and while no leader is known (an announcement ends the wait at once).
-const (
-	CallRetryMin = 20 * time.Millisecond
-	callRetryMax = time.Second
-)
 
 // Timeouts for a leader that does not respond.
 const (
@@ -105,9 +33,6 @@ const (
 	// DeadlineCheckInterval is how often an outbox checks its deadlines, and so how late a timeout can be.
 	DeadlineCheckInterval = 5 * time.Second
 )
-
-// HoldWait is how long a node may take to respond to CallHold. The queue's clients wait meanwhile.
-const HoldWait = 2 * time.Second
 
 // calls holds this node's requests that await a response.
 type calls struct {
@@ -146,34 +71,41 @@ func newCalls(lane Lane) *calls {
 	return &calls{lane: lane, lastID: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
 }
 
-// call sends one request and waits for its response or the loss of the peer. callbacks may be nil.
-func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, callbacks *OnReply) ([]byte, error) {
-	call := c.start(pendingCall{to: to, group: g, callbacks: callbacks}, kind, body)
-	return call.wait(ctx)
+// toReplica returns the route to one node's part of a group. It waits for the response or the loss of the peer.
+func (c *calls) toReplica(to mq.NodeID, g mq.GroupID) remote.Route {
+	return func(ctx context.Context, number uint8, appendBody func([]byte) []byte) ([]byte, error) {
+		call := c.start(pendingCall{to: to, group: g}, number, appendBody)
+		return call.wait(ctx)
+	}
 }
 
-// callAsync sends a request without a body, and calls done once: with the response, or when the peer is
+// callAsync sends a node an empty request, and calls done once: with the response, or when the peer is
 // lost. done must not block.
-func (c *calls) callAsync(to mq.NodeID, kind byte, g mq.GroupID, done func(response []byte, err error)) {
-	if id, sent := c.send(pendingCall{to: to, group: g, done: done}, kind, nil); !sent && c.removeUnsent(id) {
+func (c *calls) callAsync(to mq.NodeID, number uint8, done func(response []byte, err error)) {
+	id, sent := c.send(pendingCall{to: to, group: mq.MetadataGroup, done: done}, number, func(f []byte) []byte { return f })
+	if !sent && c.removeUnsent(id) {
 		done(nil, errRetry)
 	}
 }
 
-func (c *calls) send(call pendingCall, kind byte, body []byte) (id uint64, sent bool) {
+func (c *calls) send(call pendingCall, number uint8, appendBody func([]byte) []byte) (id uint64, sent bool) {
 	c.mu.Lock()
 	c.lastID++
 	id = c.lastID
 	c.pending[id] = call
 	c.mu.Unlock()
-	f := appendCall(make([]byte, 0, 24+len(body)), id, kind, call.group)
-	return id, c.lane.Send(call.to, append(f, body...))
+
+	head := appendCall(make([]byte, 0, smallFrameBytes), id, number, call.group)
+	return id, c.lane.Send(call.to, appendBody(head))
 }
 
+// noCaller is the ID of a request that has no response.
+const noCaller = 0
+
 // appendCall appends a FrameCall without its body.
-func appendCall(f []byte, id uint64, kind byte, g mq.GroupID) []byte {
+func appendCall(f []byte, id uint64, number uint8, g mq.GroupID) []byte {
 	f = fields.AppendUint(append(f, FrameCall), id)
-	return fields.AppendUint(append(f, kind), uint64(g))
+	return fields.AppendUint(append(f, number), uint64(g))
 }
 
 // withdraw cancels request id. It returns when any response to that request has arrived, or after
@@ -181,7 +113,7 @@ func appendCall(f []byte, id uint64, kind byte, g mq.GroupID) []byte {
 func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer cancel()
-	_, _ = c.call(ctx, to, CallWithdraw, g, fields.AppendUint(fields.AppendUint(nil, uint64(q)), id), nil)
+	_, _ = CallWithdraw.Send(ctx, aboutQueue(q, c.toReplica(to, g)), id)
 }
 
 // abandon ends the wait for a response. It returns false if the response is already being delivered.
@@ -213,10 +145,9 @@ func decodeReply(b []byte) ([]byte, error) {
 	case ResponseOK:
 		return b[1:], nil
 	case responseError:
-		p := fields.Read(b[1:])
-		e := &mq.Error{Code: mq.Code(p.Uint()), ChannelOnly: p.Bool(), Text: p.Text()}
-		if p.Err() != nil {
-			return nil, fmt.Errorf("error in a reply: %w", p.Err())
+		e := &mq.Error{}
+		if err := fields.Decode(b[1:], errorLayout(e)); err != nil {
+			return nil, fmt.Errorf("error in a reply: %w", err)
 		}
 		return nil, e
 	default:
@@ -272,44 +203,6 @@ func (c *calls) failIf(matches func(pendingCall) bool) {
 			w.reply <- nil
 		}
 	}
-}
-
-// Request is a request at the node that serves it. Exactly one of its methods
-// is called, once, from any goroutine.
-type Request struct {
-	Lane Lane
-	From mq.NodeID
-	ID   uint64
-}
-
-func (a Request) respond(kind byte, body []byte) (sent bool) { return a.respondJoined(kind, body, nil) }
-
-func (a Request) respondJoined(kind byte, head, body []byte) (sent bool) {
-	f := append(make([]byte, 0, 16+len(head)+len(body)), FrameReply)
-	f = fields.AppendUint(f, a.ID)
-	f = append(f, kind)
-	f = append(f, head...)
-	return a.Lane.Send(a.From, append(f, body...)) // a disconnected peer retries
-}
-
-func (a Request) OK(body []byte) (sent bool) { return a.respond(ResponseOK, body) }
-func (a Request) NotLeader()                 { a.respond(responseNotLeader, nil) }
-func (a Request) TryAgain()                  { a.respond(ResponseTryAgain, nil) }
-
-// OKJoined is like OK, for a body in two parts.
-func (a Request) OKJoined(head, rest []byte) (sent bool) {
-	return a.respondJoined(ResponseOK, head, rest)
-}
-
-// Fail responds with an error. An *mq.Error keeps its code; any other becomes an internal error.
-func (a Request) Fail(err error) {
-	var e *mq.Error
-	if !errors.As(err, &e) {
-		e = mq.Errorf(mq.InternalError, "%v", err)
-	}
-	b := fields.AppendUint(nil, uint64(e.Code))
-	b = fields.AppendBool(b, e.ChannelOnly)
-	a.respond(responseError, fields.AppendString(b, e.Text))
 }
 
 // ChangeWait is how long a client waits for a topology change when no

@@ -19,14 +19,14 @@ func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 
 func TestResponseFromBeforeRestartIgnored(t *testing.T) {
 	lane := &recordingLane{}
-	newCalls(lane).callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {})
+	newCalls(lane).callAsync("node2", CallWindow.Number(), func([]byte, error) {})
 	call := fields.Read(lane.frame[1:])
 	oldRequest := Request{Lane: lane, From: "node1", ID: call.Uint()}
 
 	restarted := newCalls(lane)
-	restarted.callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
+	restarted.callAsync("node2", CallWindow.Number(), func([]byte, error) {
 		t.Error("request completed by a response from before the restart")
 	})
-	oldRequest.OK(nil)
+	oldRequest.Done()
 	restarted.handleReply(new(fields.Read(lane.frame[1:])))
 }

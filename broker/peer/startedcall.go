@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -16,12 +17,13 @@ type StartedCall struct {
 	reply   []byte // once it has ended; nil if the request must be repeated
 }
 
-// StartLocalCall sends a request to this node, as the leader of g. It does not block. The caller must call FinishCall.
-func (ps *Peers) StartLocalCall(kind byte, g mq.GroupID, body []byte, callbacks *OnReply) StartedCall {
-	return ps.calls.start(pendingCall{to: ps.Self(), group: g, callbacks: callbacks}, kind, body)
+// StartLocalGet sends a CallGet to this node, as the leader of g. It does not block. The caller must call FinishCall.
+func (ps *Peers) StartLocalGet(g mq.GroupID, id mq.QueueID, get Get, callbacks *OnReply) StartedCall {
+	appendBody := func(f []byte) []byte { return CallGet.AppendRequest(fields.AppendUint(f, uint64(id)), get) }
+	return ps.calls.start(pendingCall{to: ps.Self(), group: g, callbacks: callbacks}, CallGet.Number(), appendBody)
 }
 
-// FinishCall waits for the response to a call. If mustRepeat is set, the caller continues with CallLeaderOf.
+// FinishCall waits for the response to a call. If mustRepeat is set, the caller continues on the route ToQueue.
 func (ps *Peers) FinishCall(ctx context.Context, call *StartedCall) (mustRepeat bool, err error) {
 	_, err = call.wait(ctx)
 	if errors.Is(err, errRetry) {
@@ -30,9 +32,9 @@ func (ps *Peers) FinishCall(ctx context.Context, call *StartedCall) (mustRepeat 
 	return false, ps.ClientError(ctx, call.pending.group, err)
 }
 
-func (c *calls) start(pending pendingCall, kind byte, body []byte) StartedCall {
+func (c *calls) start(pending pendingCall, number uint8, appendBody func([]byte) []byte) StartedCall {
 	pending.reply = make(chan []byte, 1)
-	id, sent := c.send(pending, kind, body)
+	id, sent := c.send(pending, number, appendBody)
 	if !sent {
 		c.removeUnsent(id)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"warren/fsm/dependency"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -20,35 +21,63 @@ type DiskLog interface {
 	ExpediteCommitted() (index uint64)
 }
 
+var (
+	// CallStored responds with a shard's position, at once or when its responsive replicas have stored that.
+	CallStored = remote.New(KindStored, (*StoredQuery).layout, (*Stored).layout)
+	// CallNeed names entries of other groups on which the sender's next batches rely. It has no response.
+	CallNeed = remote.New(KindNeed, (*dependency.Set).Layout, fields.Nothing)
+)
+
+// StoredQuery is the request of CallStored.
+type StoredQuery struct {
+	Cause  dependency.Set
+	AtOnce bool
+}
+
+func (q *StoredQuery) layout(c *fields.Codec) {
+	q.Cause.Layout(c)
+	if c.Follows(q.AtOnce) {
+		c.Bool(&q.AtOnce)
+	}
+}
+
+// Stored is the response to CallStored.
+type Stored struct {
+	Position    dependency.Position
+	Term, Index uint64 // of the last committed entry; set only with AtOnce
+}
+
+func (s *Stored) layout(c *fields.Codec) {
+	s.Position.Layout(c)
+	if c.Follows(s.Term != 0) {
+		c.Uint(&s.Term, &s.Index)
+	}
+}
+
 // AwaitStored waits until all responsive replicas of the groups have stored what their leaders have applied. A disk
 // that gets a later entry of any group then has those entries too.
 //
 // It returns the positions of the groups that have responded, also after an error.
 func (ps *Peers) AwaitStored(ctx context.Context, groups []mq.GroupID) ([]dependency.Need, error) {
-	return ps.callStored(ctx, groups, needsRequest(nil))
+	return ps.callStored(ctx, groups, StoredQuery{})
 }
 
 // AskNeeds is like AwaitStored, but waits for no follower. Its result also has the dependency.LogNeed of each group, with
 // which the replicas order their own writes. The groups' leaders record that they rely on the entries in cause.
 func (ps *Peers) AskNeeds(ctx context.Context, groups []mq.GroupID, cause []dependency.Need) ([]dependency.Need, error) {
-	const atOnce = true
-	return ps.callStored(ctx, groups, fields.AppendBool(needsRequest(cause), atOnce))
+	return ps.callStored(ctx, groups, StoredQuery{Cause: dependency.Set{Needs: cause}, AtOnce: true})
 }
 
 // callStored sends a CallStored to each group.
-//
-//	request:  0 | dependency.Set | [bool at once]
-//	response: dependency.Position | [uvarint term | uvarint index]
-func (ps *Peers) callStored(ctx context.Context, groups []mq.GroupID, request []byte) ([]dependency.Need, error) {
+func (ps *Peers) callStored(ctx context.Context, groups []mq.GroupID, query StoredQuery) ([]dependency.Need, error) {
 	needs, errs := make([][]dependency.Need, len(groups)), make([]error, len(groups))
 	var wg sync.WaitGroup
 	for i, g := range groups {
 		wg.Go(func() {
-			response, err := ps.CallLeader(ctx, CallStored, g, request)
-			p := fields.Read(response)
-			needs[i], errs[i] = []dependency.Need{{Group: g, Position: dependency.ReadPosition(&p)}}, err
-			if p.More() {
-				needs[i] = append(needs[i], dependency.LogNeed(g, p.Uint(), p.Uint()))
+			stored, err := CallStored.Send(ctx, ps.ToShard(g), query)
+			needs[i], errs[i] = []dependency.Need{{Group: g, Position: stored.Position}}, err
+			if stored.Term != 0 {
+				needs[i] = append(needs[i], dependency.LogNeed(g, stored.Term, stored.Index))
 			}
 		})
 	}
@@ -106,12 +135,6 @@ func (ps *Peers) updateNeeds(g mq.GroupID, update func(*announcedNeeds) []depend
 	needs := update(&a)
 	t.all[g] = a
 	if a.leader != "" && len(needs) > 0 {
-		Notify(ps, a.leader, CallNeed, g, needsRequest(needs))
+		ps.NotifyQueue(a.leader, g, noQueue, CallNeed, dependency.Set{Needs: needs})
 	}
-}
-
-func needsRequest(needs []dependency.Need) []byte {
-	const noQueue = 0
-	set := dependency.Set{Needs: needs}
-	return set.AppendTo([]byte{noQueue})
 }

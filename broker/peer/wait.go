@@ -36,24 +36,22 @@ type Wait struct {
 	Overdue bool
 }
 
-func (w *Wait) frame(to mq.GroupID) []byte {
-	f := []byte{FrameWait}
-	for _, n := range [...]uint64{
-		uint64(to), uint64(w.Queue), w.Source, uint64(w.Group), w.Term, uint64(w.Messages), uint64(w.FirstBytes), uint64(time.Since(w.Since)), w.Round,
-	} {
-		f = fields.AppendUint(f, n)
-	}
-	return fields.AppendBool(f, w.Overdue)
-}
+// Layout lists the fields of a FrameWait. Since travels as an age, because the nodes' clocks may differ.
+func (w *Wait) Layout(c *fields.Codec) {
+	c.Uint(&w.Queue)
+	c.Uint(&w.Source)
+	c.Uint(&w.Group)
+	c.Uint(&w.Term)
+	c.UpTo(math.MaxInt32, &w.Messages, &w.FirstBytes)
 
-// ReadWait decodes a FrameWait after its group.
-func ReadWait(p *fields.Reader) Wait {
-	return Wait{
-		Queue: mq.QueueID(p.Uint()), Source: p.Uint(), Group: mq.GroupID(p.Uint()), Term: p.Uint(),
-		Messages: int64(p.UpTo(math.MaxInt32)), FirstBytes: int64(p.UpTo(math.MaxInt32)),
-		Since: time.Now().Add(-time.Duration(p.UpTo(math.MaxInt64))), Round: p.Uint(),
-		Overdue: p.Bool(),
+	age := time.Since(w.Since)
+	c.UpTo(math.MaxInt64, &age)
+	if c.IsDecoding() {
+		w.Since = time.Now().Add(-age)
 	}
+
+	c.Uint(&w.Round)
+	c.Bool(&w.Overdue)
 }
 
 // Places answers the request in a Wait: the source may send its Count oldest messages. With 0, the queue is
@@ -66,21 +64,19 @@ type Places struct {
 	Shared      bool         // the line has left places to publishers
 }
 
-// Answer returns the FramePlaces for the request in w.
-func (w *Wait) Answer(count int64, received queue.Ticket, shared bool) []byte {
-	f := []byte{FramePlaces}
-	for _, n := range [...]uint64{uint64(w.Group), uint64(w.Queue), w.Term, w.Round, uint64(count), uint64(received)} {
-		f = fields.AppendUint(f, n)
-	}
-	return fields.AppendBool(f, shared)
+// Layout lists the fields of a FramePlaces.
+func (p *Places) Layout(c *fields.Codec) {
+	c.Uint(&p.Queue)
+	c.Uint(&p.Term, &p.Round)
+	c.UpTo(math.MaxInt32, &p.Count)
+	c.Uint(&p.Received)
+	c.Bool(&p.Shared)
 }
 
-// ReadPlaces decodes a FramePlaces after its group.
-func ReadPlaces(p *fields.Reader) Places {
-	return Places{
-		Queue: mq.QueueID(p.Uint()), Term: p.Uint(), Round: p.Uint(), Count: int(p.UpTo(math.MaxInt32)),
-		Received: queue.Ticket(p.Uint()), Shared: p.Bool(),
-	}
+// Answer returns the FramePlaces for the request in w.
+func (w *Wait) Answer(count int64, received queue.Ticket, shared bool) []byte {
+	places := Places{Queue: w.Queue, Term: w.Term, Round: w.Round, Count: int(count), Received: received, Shared: shared}
+	return NewFrame(FramePlaces, w.Group, places.Layout)
 }
 
 // waitTable holds the latest Waits of the groups that this node leads.
@@ -105,7 +101,7 @@ func (ps *Peers) SendWait(g mq.GroupID, w Wait) {
 	t.all[key] = w
 	leader, known := ps.Leader(g)
 	if known {
-		ps.Send(leader.Node, w.frame(g))
+		ps.Send(leader.Node, NewFrame(FrameWait, g, w.Layout))
 	}
 }
 
@@ -123,7 +119,7 @@ func (ps *Peers) RepeatWaits(g mq.GroupID, leader mq.NodeID, match func(mq.Queue
 	defer ps.waits.mu.Unlock()
 	for _, w := range ps.waits.all {
 		if match(w.Queue) {
-			ps.Send(leader, w.frame(g))
+			ps.Send(leader, NewFrame(FrameWait, g, w.Layout))
 		}
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"warren/broker/dispatch"
 	"warren/broker/outbox"
 	"warren/broker/peer"
 	"warren/broker/session/queueclient"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -39,11 +39,10 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	if err := h.Outboxes.AwaitPublishes(ctx, c.group()); err != nil {
 		return err
 	}
-	awaitsMove := fields.AppendBool(nil, true)
-	if _, err := h.Queues.CallQueue(ctx, peer.CallBarrier, c.queue, awaitsMove); ctx.Err() != nil {
+	if _, err := peer.CallBarrier.Send(ctx, h.Queues.To(c.queue), peer.Barrier{AwaitsMove: true}); ctx.Err() != nil {
 		return err
 	}
-	return nil // an error response is still a barrier: the queue is deleted, or its leader does not support the call
+	return nil // an error response is still a barrier: the queue is deleted
 }
 
 // Pause stops the deliveries to consumers that are about to end. On return, even with an error, every
@@ -193,6 +192,7 @@ func (c *consumer) detach(ctx context.Context, mode detachMode) error {
 
 // detacher removes ended consumers from their leaders, and retries until a leader responds.
 type detacher struct {
+	peers         *peer.Peers
 	queues        *queueclient.Client
 	outboxes      *outbox.Set
 	slog          *slog.Logger
@@ -228,13 +228,18 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 			return err
 		}
 	}
-	_, err := d.queues.CallQueueFunc(ctx, peer.CallDetach, x.queue, func(incarnation mq.IncarnationID) []byte {
-		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
-		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
-		body = fields.AppendBool(body, x.wasAttached)
-		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background)
-		return fields.AppendBool(fields.AppendUint(body, x.endIndex), x.interrupted)
-	}, nil)
+
+	_, err := peer.CallDetach.SendFunc(ctx, d.queues.To(x.queue), func() peer.Detach {
+		return peer.Detach{
+			Key:         dispatch.Key{Incarnation: d.peers.IncarnationID(), Consumer: x.consumer},
+			Requeues:    mode != keepHeld,
+			WasAttached: x.wasAttached,
+			HasFailed:   mode == failHeld,
+			IsLate:      x.background,
+			EndIndex:    x.endIndex,
+			Interrupted: x.interrupted,
+		}
+	})
 	return err
 }
 

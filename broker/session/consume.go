@@ -7,7 +7,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -103,24 +102,19 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 // not cancelled in that case, and can be used for the next queue of that name.
 func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	h := c.session.home
-	request := func(incarnation mq.IncarnationID) []byte {
-		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
+	request := func() peer.Attach {
 		a := c.attachment()
-		if body = fields.AppendBool(a.Append(body), updateOnly); a.Grant.Version > 0 || a.Epoch != 0 {
-			body = a.AppendGrantState(body)
-		}
-		if a.Epoch != 0 {
-			body = fields.AppendUint(body, a.Epoch)
-		}
-		return body
+		a.Incarnation = h.peers.IncarnationID()
+		return peer.Attach{Attachment: a, IsUpdate: updateOnly}
 	}
-	call := h.Queues.CallQueueFunc
+	route := h.Queues.To(c.queue)
 	if c.hasFlag(&c.paused) {
-		call = h.Queues.CallQueueUnordered
+		route = h.Queues.ToUnordered(c.queue)
 	}
+
 	for {
 		sentEpoch := h.tracker.epochOf(c)
-		if _, err := call(ctx, peer.CallAttach, c.queue, request, nil); err != nil {
+		if _, err := peer.CallAttach.SendFunc(ctx, route, request); err != nil {
 			return err
 		}
 		if done, err := h.tracker.confirmAttach(c, sentEpoch, updateOnly); done {

@@ -3,7 +3,6 @@ package session
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -57,20 +56,20 @@ func (s *timeoutState) noteCrossedSettlements(deliveries int) {
 	}
 }
 
-// appendAges appends the peer.Unacked.Ages of the consumer's messages.
-func (c *consumer) appendAges(b []byte, seqs []mq.Seq) []byte {
+// ages returns the peer.Unacked.Ages of the consumer's messages.
+func (c *consumer) ages(seqs []mq.Seq) []uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.timeouts.arrivals.Len() == 0 {
-		return fields.AppendUint(b, 0)
+		return nil
 	}
-	b = fields.AppendUint(b, uint64(len(seqs)))
-	now := c.timeouts.now()
-	for _, seq := range seqs {
+
+	ages, now := make([]uint32, len(seqs)), c.timeouts.now()
+	for i, seq := range seqs {
 		arrival, _ := c.timeouts.arrivals.Get(seq) // 0 if it arrived before the consumer had a timeout
-		b = fields.AppendUint(b, uint64(now-min(now, cmp.Or(arrival, now))))
+		ages[i] = now - min(now, cmp.Or(arrival, now))
 	}
-	return b
+	return ages
 }
 
 // updateTimeouts recomputes the timeouts of the consumers that match, and sends changes to their
@@ -99,28 +98,28 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 	return oldMs != ms
 }
 
-// handleRecall handles a peer.FrameRecall, with which a leader takes back deliveries that have timed out. A
+// handleTimedOut handles a peer.FrameTimedOut, with which a leader takes back deliveries that have timed out. A
 // lost frame is harmless: the next resume lists the messages, and the consumer keeps them unless another
 // consumer holds them by then.
-func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
-	g, term := mq.GroupID(p.Uint()), p.Uint()
-	recalled := peer.ReadUnacked(p)
-	beginsProbation, timeoutTime := p.Bool(), uint32(p.UpTo(math.MaxUint32))
+func (t *tracker) handleTimedOut(from mq.NodeID, p *fields.Reader) {
+	var notice peer.TimedOut
+	g := mq.GroupID(p.Uint())
+	p.Decode(notice.Layout)
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return
 	}
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
-	if t.isFormerLeader(g, from, term) {
+	if t.isFormerLeader(g, from, notice.Term) {
 		return // the resume to the current leader listed the messages as held
 	}
-	for _, u := range recalled {
+	for _, u := range notice.Held {
 		c := t.consumers.get(u.Consumer)
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
-		t.recallLocked(c, u.Seqs, beginsProbation, timeoutTime)
+		t.recallLocked(c, u.Seqs, notice.BeginsProbation, notice.Time)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}

@@ -3,7 +3,6 @@ package session
 import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -47,27 +46,20 @@ func (t *tracker) returnCreditLocked(c *consumer, messages, bytes int) {
 	if !due {
 		return
 	}
-	if f, leader, ok := t.beginConsumerFrame(peer.FrameCredit, c); ok {
-		t.peers.Send(leader, fields.AppendUint(fields.AppendUint(f, uint64(credit.Messages)), uint64(credit.Bytes)))
+
+	g := c.group()
+	if holder, leader, ok := t.findHolder(g, c.queue.ID, c.id); ok {
+		frame := peer.Credit{Holder: holder, Messages: credit.Messages, Bytes: credit.Bytes}
+		t.peers.Send(leader, peer.NewFrame(peer.FrameCredit, g, frame.Layout))
 	}
 }
 
-// beginConsumerFrame starts a frame about a consumer for its leader. It returns false if there is no leader.
-func (t *tracker) beginConsumerFrame(kind byte, c *consumer) (f []byte, to mq.NodeID, ok bool) {
-	return t.beginHolderFrame(kind, c.group(), c.queue.ID, c.id)
-}
-
-// beginHolderFrame is like beginConsumerFrame, for a consumer that may have ended.
-func (t *tracker) beginHolderFrame(kind byte, g mq.GroupID, q mq.QueueID, c mq.ConsumerID) (f []byte, to mq.NodeID, ok bool) {
+// findHolder returns the head of a frame about a consumer, which may have ended, and the leader to which that goes.
+// ok is false if there is no leader.
+func (t *tracker) findHolder(g mq.GroupID, q mq.QueueID, c mq.ConsumerID) (_ peer.Holder, to mq.NodeID, ok bool) {
 	leader, ok := t.peers.Leader(g)
-	if !ok {
-		return nil, "", false
-	}
-	f = fields.AppendUint(append(make([]byte, 0, 48), kind), uint64(g))
-	f = fields.AppendUint(f, leader.Term)
-	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	f = fields.AppendUint(f, uint64(q))
-	return fields.AppendUint(f, uint64(c)), leader.Node, true
+	key := dispatch.Key{Incarnation: t.peers.IncarnationID(), Consumer: c}
+	return peer.Holder{Term: leader.Term, Queue: q, Key: key}, leader.Node, ok
 }
 
 // collectCredit adds to the credit of written deliveries. If that completes a step, it takes all of the credit.

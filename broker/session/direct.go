@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"warren/broker/outbox"
-	"warren/broker/peer"
 	"warren/mq"
 )
 
@@ -66,9 +65,9 @@ func (g *getRequest) tryStart(group mq.GroupID) {
 	if h.Queues.HasBufferedReturns(g.queue) {
 		return
 	}
-	body := g.beginAttempt(h.peers.IncarnationID())
+	get := g.beginAttempt()
 	if g.group == group {
-		g.firstCall = h.peers.StartLocalCall(peer.CallGet, group, body, &g.callbacks)
+		g.firstCall = h.peers.StartLocalGet(group, g.queue.ID, get, &g.callbacks)
 		g.started = true
 	}
 }

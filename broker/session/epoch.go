@@ -2,6 +2,7 @@ package session
 
 import (
 	"warren/broker/outbox"
+	"warren/broker/peer"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -16,8 +17,10 @@ func checkEpoch(spec *mq.ConsumeSpec) error {
 
 // handleSuperseded handles a peer.FrameSuperseded. Epochs never fall, so even a former leader's frame is valid.
 func (t *tracker) handleSuperseded(p *fields.Reader) {
-	incarnation, c := mq.IncarnationID(p.Uint()), t.consumers.get(mq.ConsumerID(p.Uint()))
-	if p.Err() != nil || c == nil || incarnation != t.peers.IncarnationID() {
+	var notice peer.Superseded
+	p.Decode(notice.Layout)
+	c := t.consumers.get(notice.Consumer)
+	if p.Err() != nil || c == nil || notice.Incarnation != t.peers.IncarnationID() {
 		return // under a new incarnation, the consumer is reported and refused again
 	}
 	c.setFlag(&c.superseded)

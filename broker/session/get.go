@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -109,17 +110,15 @@ func (g *getRequest) awaitResponse(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := peers.CallLeaderOf(ctx, peer.CallGet, g.getter.group, g.beginAttempt, &g.callbacks)
+	_, err := peer.CallGet.SendFunc(ctx, peers.ToQueue(g.queue.ID, g.getter.group, &g.callbacks), g.beginAttempt)
 	return err
 }
 
-// beginAttempt records the queue's current group, and returns the body of the request.
-func (g *getRequest) beginAttempt(incarnation mq.IncarnationID) []byte {
+// beginAttempt records the queue's current group, and returns the request.
+func (g *getRequest) beginAttempt() peer.Get {
 	g.group = g.getter.group()
-	body := fields.AppendUint(make([]byte, 0, 32), uint64(g.queue.ID))
-	body = fields.AppendUint(body, uint64(incarnation))
-	body = fields.AppendUint(body, uint64(g.getter.id))
-	return fields.AppendBool(body, g.noAck)
+	key := dispatch.Key{Incarnation: g.getter.session.home.peers.IncarnationID(), Consumer: g.getter.id}
+	return peer.Get{Key: key, NoAck: g.noAck}
 }
 
 func (g *getRequest) acceptResponse(from mq.NodeID, response []byte) bool {

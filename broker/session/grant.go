@@ -69,23 +69,27 @@ func (t *tracker) changeGrantLocked(c *consumer, change func(*grantState) bool) 
 	c.grant.version++
 	grant := c.grant.forLeader()
 	c.mu.Unlock()
-	if f, leader, ok := t.beginConsumerFrame(peer.FrameGrant, c); ok {
-		t.peers.Send(leader, peer.AppendGrant(f, grant))
+
+	g := c.group()
+	if holder, leader, ok := t.findHolder(g, c.queue.ID, c.id); ok {
+		frame := peer.Granted{Holder: holder, Grant: grant}
+		t.peers.Send(leader, peer.NewFrame(peer.FrameGrant, g, frame.Layout))
 	}
 }
 
 // handleGrantReport handles a peer.FrameGrantReport. A lost report is harmless: the next resume repeats the
 // grant that is unanswered, and its leader announces the active consumer again.
 func (t *tracker) handleGrantReport(from mq.NodeID, p *fields.Reader) {
-	g, term := mq.GroupID(p.Uint()), p.Uint()
-	r := peer.ReadGrantReport(p)
+	var r peer.GrantReport
+	g := mq.GroupID(p.Uint())
+	p.Decode(r.Layout)
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed report on a consumer's grant", "peer", from)
 		return
 	}
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
-	if c := t.consumers.get(r.Consumer); c != nil && c.group() == g && !t.isFormerLeader(g, from, term) {
+	if c := t.consumers.get(r.Consumer); c != nil && c.group() == g && !t.isFormerLeader(g, from, r.Term) {
 		c.sinkMu.Lock()
 		defer c.sinkMu.Unlock()
 		c.passReport(r)

@@ -116,7 +116,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
 	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers, m.View), newExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.Clock.LatestMs, h.tracker.bufferedReturns.has)
-	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, isClosed: h.sessions.isClosed}
+	h.detacher = &detacher{peers: peers, queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, isClosed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
 	h.Placer = &Placer{peers: peers, view: m.View, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
@@ -199,8 +199,8 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 		h.tracker.handleDeliver(from, frame, p)
 	case peer.FrameBodyRef:
 		h.tracker.handleBodyRef(from, p)
-	case peer.FrameRecall:
-		h.tracker.handleRecall(from, p)
+	case peer.FrameTimedOut:
+		h.tracker.handleTimedOut(from, p)
 	case peer.FrameSuperseded:
 		h.tracker.handleSuperseded(p)
 	case peer.FrameGrantReport:
@@ -225,23 +225,13 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 	return true
 }
 
-// Serve responds to a request for the client side, and returns false for any other.
-func (h *Home) Serve(req peer.Request, kind byte, p *fields.Reader) bool {
-	switch kind {
-	case peer.CallRequester:
-		h.Replies.ServeExists(req, p)
-	case peer.CallStreamActive:
-		h.StreamGroups.Serve(req, p)
-	case peer.CallCount:
-		h.sessions.serveCount(req, p)
-	case peer.CallStreamRead:
-		h.Streams.Serve(req, p)
-	case peer.CallHold:
-		h.tracker.serveHold(req, p)
-	default:
-		return false
-	}
-	return true
+// Register adds the handlers of the requests for the client side.
+func (h *Home) Register(t *peer.Handlers) {
+	t.Add(countCall, h.sessions.serveCount)
+	t.Add(peer.CallHold, h.tracker.serveHold)
+	h.Replies.Register(t)
+	h.Streams.Register(t)
+	h.StreamGroups.Register(t)
 }
 
 // Changed handles a change of the metadata. It must not block.

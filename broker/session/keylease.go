@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/broker/metadata"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/elapsed"
@@ -72,7 +73,7 @@ func (l *keyLease) renew() {
 func (l *keyLease) reachesLeader() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), keyLeaseTerm/4)
 	defer cancel()
-	_, err := l.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, nil)
+	_, err := metadata.CallReadIndex.Send(ctx, l.peers.ToMetadata(), struct{}{})
 	return err == nil
 }
 

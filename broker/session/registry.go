@@ -13,6 +13,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -151,13 +152,10 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	n.Store(r.count(key))
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	body := fields.AppendBool(fields.AppendString(fields.AppendString(nil, key.vhost), key.user), key.channels)
 	var requests sync.WaitGroup
 	for _, node := range r.peers.Peers() {
 		requests.Go(func() {
-			response, err := r.peers.Call(ctx, node, peer.CallCount, body)
-			p := fields.Read(response)
-			if count := p.Uint(); err == nil && p.Err() == nil {
+			if count, err := countCall.Send(ctx, r.peers.ToNode(node), key); err == nil {
 				n.Add(int64(min(count, 1<<32)))
 			}
 		})
@@ -166,13 +164,16 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	return n.Load()
 }
 
-func (r *registry) serveCount(req peer.Request, p *fields.Reader) {
-	key := scope{p.Text(), p.Text(), p.Bool()}
-	if p.Err() != nil {
-		req.Fail(peer.ErrFrame)
-		return
-	}
-	req.OK(fields.AppendUint(nil, uint64(max(0, r.count(key)))))
+// countCall returns a node's count of a scope.
+var countCall = remote.New(peer.KindCount, (*scope).layout, fields.Uint[uint64])
+
+func (s *scope) layout(c *fields.Codec) {
+	c.Text(&s.vhost, &s.user)
+	c.Bool(&s.channels)
+}
+
+func (r *registry) serveCount(req peer.Request, key scope) {
+	req.OK(countCall, uint64(max(0, r.count(key))))
 }
 
 // queueCreated assigns an exclusive queue to its session. If the declare timed out and the session has

@@ -3,13 +3,11 @@ package session
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -27,17 +25,12 @@ func isMoving(q *meta.Queue, attempt uint64) bool {
 // serveHold responds to a peer.CallHold from the group that a queue is about to leave. After a successful
 // response, this node sends that group nothing more for the queue. It has also received the results of its
 // earlier batches, and all deliveries.
-func (t *tracker) serveHold(req peer.Request, p *fields.Reader) {
-	id, attempt := mq.QueueID(p.Uint()), p.Uint()
-	if p.Err() != nil {
-		req.Fail(peer.ErrFrame)
-		return
-	}
+func (t *tracker) serveHold(req peer.Request, hold peer.Hold) {
 	go func() { // ends after HoldWait at the latest
-		if err := t.holdQueueTraffic(id, attempt); err != nil {
+		if err := t.holdQueueTraffic(hold.Queue, hold.Attempt); err != nil {
 			req.Fail(err) // the leader cancels the attempt, which releases the hold
 		} else {
-			req.OK(nil)
+			req.Done()
 		}
 	}()
 }
@@ -60,7 +53,7 @@ func (t *tracker) holdQueueTraffic(id mq.QueueID, attempt uint64) error {
 	if err = o.Hold(ctx, id, attempt); err == nil {
 		// The lane is ordered, so the request arrives after the clients' returns, and the response arrives
 		// after the deliveries.
-		_, err = t.peers.CallLeader(ctx, peer.CallBarrier, q.Group, fields.AppendUint(nil, uint64(id)))
+		_, err = peer.CallBarrier.Send(ctx, t.peers.ToQueue(id, peer.In(q.Group), nil), peer.Barrier{})
 	}
 	if !isMoving(t.meta.View().QueueByID(id), attempt) {
 		t.releaseHold(o, id, attempt) // handleMoveEnded may have run before Hold
@@ -120,10 +113,9 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	moved := t.consumers.relocateQueue(q)
 	t.lastRelocation = max(t.lastRelocation, q.Arrived)
 	t.resumeCounts[q.Group]++ // concurrent attach requests are repeated
-	buffered := t.bufferedReturns.take(q.ID)
-	returns := fields.AppendUint(nil, uint64(len(buffered)))
-	for _, r := range buffered {
-		returns = r.release().Append(fields.AppendUint(r.Return.Append(returns), 1)) // 1 is the length of the encoded list
+	var returns []peer.MovedReturn
+	for _, r := range t.bufferedReturns.take(q.ID) {
+		returns = append(returns, peer.MovedReturn{Unacked: r.release(), How: r.Return})
 	}
 	if source == nil || destination == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle
@@ -136,10 +128,8 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	destination.SendAll() // ahead of the resume, which does not list settled messages
 	if leader, ok := t.peers.Leader(q.Group); ok {
 		t.peers.RepeatWaits(q.Group, leader.Node, func(id mq.QueueID) bool { return id == q.ID })
-		f := fields.AppendUint([]byte{peer.FrameRelocated}, uint64(q.Group))
-		f = fields.AppendUint(fields.AppendUint(f, leader.Term), uint64(q.ID))
-		f, unread, tail := t.appendHeldLocked(f, moved, nil)
-		t.peers.Send(leader.Node, slices.Concat(f, unread, returns, tail))
+		report := peer.Relocated{Term: leader.Term, Queue: q.ID, Holdings: t.holdingsLocked(moved), Returns: returns}
+		t.peers.Send(leader.Node, peer.NewFrame(peer.FrameRelocated, q.Group, report.Layout))
 	}
 	return deferred
 }

@@ -8,7 +8,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -34,21 +33,22 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, binding meta.Bin
 	if err := s.home.replayAccount.Reserve(ctx, historyBytesMax); err != nil {
 		return err
 	}
-	r, err := s.home.peers.CallLeader(ctx, peer.CallRecent, history.Group, fields.AppendUint(nil, uint64(history.ID)))
-	s.home.replayAccount.Add(int64(len(r)))
+
+	recent, err := peer.CallRecent.Send(ctx, s.home.peers.ToQueue(history.ID, peer.In(history.Group), nil), struct{}{})
+	bytes := int64(0)
+	for _, r := range recent {
+		bytes += int64(len(r.Content))
+	}
+	s.home.replayAccount.Add(bytes)
 	s.home.replayAccount.Release(historyBytesMax)
-	defer s.home.replayAccount.Release(int64(len(r)))
+	defer s.home.replayAccount.Release(bytes)
 	if err != nil {
 		return err
 	}
 	reached := map[mq.QueueID]bool{}
-	for p := fields.Read(r); p.More(); {
-		m := route.Message{Flags: p.Byte(), Priority: p.Byte()}
-		content, valid := mq.ParseContent(slices.Clone(p.Bytes()))
-		if !valid || p.Err() != nil {
-			return peer.ErrFrame
-		}
-		m.Content, m.TTLMs = content, format.TTL(content)
+	for _, r := range recent {
+		content := slices.Clone(r.Content)
+		m := route.Message{Flags: r.Flags, Priority: r.Priority, Content: content, TTLMs: format.TTL(content)}
 		targets, err := s.home.router.Through(s.home.meta.View(), &binding, content)
 		if err != nil {
 			return err

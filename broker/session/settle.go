@@ -249,10 +249,7 @@ func (t *tracker) sendReturn(how peer.Return, g mq.GroupID, to peer.Leader, list
 	f := fields.AppendUint([]byte{how.Kind}, uint64(g))
 	f = fields.AppendUint(f, to.Term)
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	f = fields.AppendUint(f, uint64(len(lists)))
-	for _, u := range lists {
-		f = u.Append(f)
-	}
+	f = peer.AppendUnacked(f, lists)
 	if len(how.Annotations) > 0 {
 		f = fields.AppendBytes(f, how.Annotations)
 	}

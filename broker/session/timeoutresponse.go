@@ -22,13 +22,15 @@ func (t *tracker) reportResponse(c *consumer) {
 // reportResponseLocked implements reportResponse. If the frame is lost, the next resume has the new state.
 func (t *tracker) reportResponseLocked(c *consumer) {
 	response, hadTimedOut := c.respondInTime()
-	if !hadTimedOut {
-		return
+	if hadTimedOut {
+		t.sendResponse(c.group(), c.queue.ID, c.id, response)
 	}
+}
 
-	f, leader, ok := t.beginConsumerFrame(peer.FrameResponded, c)
-	if ok {
-		t.peers.Send(leader, response.Append(f))
+func (t *tracker) sendResponse(g mq.GroupID, q mq.QueueID, c mq.ConsumerID, response peer.Response) {
+	if holder, leader, ok := t.findHolder(g, q, c); ok {
+		frame := peer.Responded{Holder: holder, Response: response}
+		t.peers.Send(leader, peer.NewFrame(peer.FrameResponded, g, frame.Layout))
 	}
 }
 
@@ -66,10 +68,7 @@ func (t *tracker) sendLateSettlement(first *mq.Held, settlement peer.Response) {
 	if c != nil {
 		c.respondLate(&settlement)
 	}
-	f, leader, ok := t.beginHolderFrame(peer.FrameResponded, t.groupOfHeld(c, first), first.Queue, first.Consumer)
-	if ok {
-		t.peers.Send(leader, settlement.Append(f))
-	}
+	t.sendResponse(t.groupOfHeld(c, first), first.Queue, first.Consumer, settlement)
 }
 
 // respondLate records a late settlement, and adds the consumer's new state to it.

@@ -151,17 +151,17 @@ func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 		q := t.meta.View().QueueByID(id)
 		return q != nil && q.Group == g
 	})
-	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
-	f = fields.AppendUint(f, term)
 	consumers := t.consumers.listByGroup(g, nil)
 	for _, c := range consumers { // as with any return lost in a failover, the messages become ready
 		for _, r := range t.bufferedReturns.take(c.queue.ID) {
 			r.release()
 		}
 	}
-	f, unread, tail := t.appendHeldLocked(f, consumers, t.unsentSettlements(g))
-	f = fields.AppendUint(f, max(t.lastRelocation, t.meta.NotifiedIndex()))
-	t.peers.Send(to, slices.Concat(f, unread, tail))
+
+	unsent := t.unsentSettlements(g)
+	resume := peer.Resume{Term: term, Holdings: t.holdingsLocked(consumers), Index: max(t.lastRelocation, t.meta.NotifiedIndex())}
+	resume.Held = append(resume.Held, unsent...)
+	t.peers.Send(to, peer.NewFrame(peer.FrameResume, g, resume.Layout))
 }
 
 // unsentSettlements lists the settled messages that a group's outbox holds back. A resume reports
@@ -186,42 +186,20 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 	return all
 }
 
-// appendHeldLocked appends this node's incarnation, the consumers, their held messages, and the unsent
-// settlements to f. The caller must hold t.resumeMu for writing.
-//
-// The results unread and tail belong at the end of the frame. unread
-// holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
-// the timeouts of those that hold messages, and each consumer's latest delivery, grant, epoch and timeoutState.
-func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
-	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages, overdueCounts []byte
-	attachedCount, holderCount := 0, 0
+// holdingsLocked describes consumers and their messages. The caller must hold t.resumeMu for writing.
+func (t *tracker) holdingsLocked(consumers []*consumer) peer.Holdings {
+	h := peer.Holdings{Incarnation: t.peers.IncarnationID()}
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
 		a := c.attachment()
 		if active {
-			epochs = fields.AppendUint(epochs, a.Epoch)
-			attachments = a.Append(fields.AppendUint(attachments, uint64(a.Queue)))
-			unread, servedFlags = a.AppendUnread(unread), fields.AppendBool(servedFlags, a.Latest.Seq > 0)
-			latestSeqs = fields.AppendUint(latestSeqs, uint64(a.Latest.Seq))
-			latestTerms = fields.AppendUint(fields.AppendUint(latestTerms, a.Latest.Arrived), a.Latest.Term)
-			lapsedFlags = fields.AppendBool(lapsedFlags, a.Latest.Lapsed)
-			grants, timedOutFlags = a.AppendGrantState(grants), fields.AppendBool(timedOutFlags, a.TimedOut)
-			overdueCounts = fields.AppendUint(overdueCounts, uint64(a.Overdue))
-			attachedCount++
+			a.Served = a.Latest.Seq > 0
+			h.Consumers = append(h.Consumers, a)
 		}
 		if len(seqs) > 0 {
-			heldLists = peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs}.Append(heldLists)
-			timeouts, heldEpochs = fields.AppendUint(timeouts, a.TimeoutMs), fields.AppendUint(heldEpochs, a.Epoch)
-			ages = c.appendAges(ages, seqs)
-			holderCount++
+			held := peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs, TimeoutMs: a.TimeoutMs, Epoch: a.Epoch, Ages: c.ages(seqs)}
+			h.Held = append(h.Held, held)
 		}
 	}
-	for _, u := range unsent {
-		heldLists, timeouts = u.Append(heldLists), fields.AppendUint(timeouts, 0)
-		heldEpochs, ages = fields.AppendUint(heldEpochs, 0), fields.AppendUint(ages, 0)
-		holderCount++
-	}
-	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
-	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages, overdueCounts)
+	return h
 }

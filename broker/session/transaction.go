@@ -15,7 +15,6 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -335,13 +334,13 @@ func (c *atomicCommit) awaitArrival(ctx context.Context, clientLeaves func() boo
 		return nil
 	}
 	defer holdAfterNotice(c.hold, waitsForDestination)()
-	request := fields.AppendUint(fields.AppendUint(nil, uint64(c.source.ID.TransactionQueue())), uint64(c.op.ID))
 	wait, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if clientLeaves != nil {
 		defer cancelWhen(wait, cancel, clientLeaves)()
 	}
-	_, err := c.session.home.peers.CallLeader(wait, peer.CallArrival, c.source.Group, request)
+	route := c.session.home.peers.ToQueue(c.source.ID.TransactionQueue(), peer.In(c.source.Group), nil)
+	_, err := peer.CallArrival.Send(wait, route, c.op.ID)
 	if wait.Err() != nil && ctx.Err() == nil {
 		return nil // the transaction is committed, and its messages arrive without the client
 	}

@@ -4,58 +4,45 @@ import (
 	"warren/broker/browse"
 	"warren/broker/topology/arguments"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/storage/segment"
 )
 
-// serveAcknowledged responds with the acknowledged messages that a queue keeps, in queue order.
-func (b *browser) serveAcknowledged() {
-	b.query.Newest, b.query.From = false, max(1, b.query.From)
-	for b.query.From != 0 && !b.isResponseFull() {
-		chunk, msgs, leading := b.captureAcknowledged()
-		if !leading {
-			b.request.NotLeader()
-			return
-		}
+// collectAcknowledged collects the acknowledged messages that a queue keeps, in queue order.
+func (b *browser) collectAcknowledged() (next mq.Seq, _ error) {
+	b.Query.Newest, b.Query.From = false, max(1, b.Query.From)
+	for !b.IsFull() {
+		chunk, msgs, err := b.captureAcknowledged()
 		if chunk == nil {
-			b.query.From = 0
-			break
+			return 0, err
 		}
 
-		var err error
 		if len(msgs) == 0 { // its kept messages are in the trash
 			_, last := chunk.Span()
-			b.query.From = mq.Seq(last) + 1
-		} else if err = chunk.Load(); err == nil {
-			b.appendMatches(chunk, msgs)
-		}
-		chunk.Release()
-		if err != nil {
-			b.l.failUnreadable(b.request, err)
-			return
+			b.Query.From = mq.Seq(last) + 1
+			chunk.Release()
+		} else if err := b.Add(chunk, msgs); err != nil {
+			return 0, err
 		}
 	}
-
-	head := fields.AppendUint(fields.AppendUint(nil, uint64(b.query.From)), b.nScanned)
-	b.l.respondLarge(b.request, append(head, b.out...))
+	return b.Query.From, nil
 }
 
 // captureAcknowledged is like captureNext.
-func (b *browser) captureAcknowledged() (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
+func (b *browser) captureAcknowledged() (chunk *segment.UncachedRead, msgs []browse.Message, _ error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.termEnded {
-		return nil, nil, false
+		return nil, nil, ErrNotLeader
 	}
 
 	st, rec := b.l.state.Queue(b.id), b.l.host.View().QueueByID(b.id)
 	if st == nil || rec == nil || arguments.KeepAcksMs(rec) == 0 {
-		return nil, nil, true
+		return nil, nil, nil
 	}
-	chunk, at, ok := b.l.bodies.UncachedReadOf(segment.KeptMessages, uint64(b.id), uint64(b.query.From), false)
+	chunk, at, ok := b.l.bodies.UncachedReadOf(segment.KeptMessages, uint64(b.id), uint64(b.Query.From), false)
 	if !ok {
-		return nil, nil, true
+		return nil, nil, nil
 	}
 
 	_, end := chunk.Span()
@@ -73,5 +60,5 @@ func (b *browser) captureAcknowledged() (chunk *segment.UncachedRead, msgs []bro
 			msgs = append(msgs, browse.Message{Seq: mq.Seq(at) + mq.Seq(i), State: browse.Acknowledged, AckedMs: ms})
 		}
 	}
-	return chunk, msgs, true
+	return chunk, msgs, nil
 }

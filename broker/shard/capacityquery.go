@@ -4,17 +4,11 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/loss"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 )
 
 // serveCapacity serves CallCapacity. It reserves nothing. The caller refuses the message after a negative response,
 // so that counts as a refusal.
-func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	bodyBytes := int64(p.Uint())
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, bodyBytes int64) {
 	q := ll.l.ensureQueue(rec)
 	if !ll.l.isUpToDate() || ll.isCapacityUnknown(q) || q.awaitsSizes() {
 		a.TryAgain()
@@ -26,5 +20,5 @@ func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, p *fields
 		ll.stats.Refused++
 		ll.countLoss(loss.Messages, rec, loss.Refused, 1)
 	}
-	a.OK(fields.AppendBool(nil, fits))
+	a.OK(peer.CallCapacity, fits)
 }

@@ -5,7 +5,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -14,30 +13,13 @@ import (
 // writes; see fsm/queue/compacted.go.
 type compactedQueues struct{ featureBase }
 
-// serveRequest requires a lease, which makes reads linearizable.
-func (cq *compactedQueues) serveRequest(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
-	switch kind {
-	case peer.CallReadKeys:
-		cq.serveRead(a, rec, p)
-	case peer.CallKeyArrival:
-		cq.serveArrival(a, rec, p)
-	default:
-		a.Fail(peer.ErrFrame)
-	}
-}
-
-// serveRead responds with a page. Bodies on disk are read singly, because the order of keys is not that of seqs. A
+// serveRead responds with a page, which the lease makes linearizable. Bodies on disk are read singly, because the order of keys is not that of seqs. A
 // body is captured when it is requested, so later writes do not affect the page.
-func (cq *compactedQueues) serveRead(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	query := compacted.ReadQuery(p)
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (cq *compactedQueues) serveRead(a peer.Request, rec *meta.Queue, query compacted.Query) {
 	page, pending := query.Select(cq.state.Queue(rec.ID).Index()), 1
 	respondIfComplete := func() {
 		if pending--; pending == 0 {
-			cq.respondLarge(a, page.Append(nil))
+			a.OKLarge(compacted.CallRead, *page, cq.lentBodies, cq.maxInlineBytes())
 		}
 	}
 	for i := range page.Entries {
@@ -59,21 +41,18 @@ func (cq *compactedQueues) serveRead(a peer.Request, rec *meta.Queue, p *fields.
 }
 
 // serveArrival responds when a message that is handed over has left its queue, or waits only for full queues.
-func (cq *compactedQueues) serveArrival(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	seq := p.Uint()
-	switch st := cq.state.Queue(rec.ID); {
-	case p.Err() != nil:
-		a.Fail(peer.ErrFrame)
-	case st == nil || !st.Live(mq.Seq(seq)) || cq.l.sender.WasRefused(rec.ID, mq.Seq(seq)):
-		a.OK(nil)
-	default:
-		cq.l.requests.add(cq.l.ensureQueue(rec).id, arrivalRequest, request{Request: a, key: seq})
+func (cq *compactedQueues) serveArrival(a peer.Request, rec *meta.Queue, seq mq.Seq) {
+	st := cq.state.Queue(rec.ID)
+	if st == nil || !st.Live(seq) || cq.l.sender.WasRefused(rec.ID, seq) {
+		a.Done()
+		return
 	}
+	cq.l.requests.add(cq.l.ensureQueue(rec).id, arrivalRequest, request{Request: a, key: uint64(seq)})
 }
 
 func (cq *compactedQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 	isDone := func(r request) bool { return !st.Live(mq.Seq(r.key)) || cq.l.sender.WasRefused(q.id, mq.Seq(r.key)) }
-	cq.l.requests.respond(q.id, arrivalRequest, isDone, func(a peer.Request) { a.OK(nil) })
+	cq.l.requests.respond(q.id, arrivalRequest, isDone, peer.Request.Done)
 	if cq.rewrite != nil && st.Index().NeedsRewrite() {
 		cq.rewrite(q.rec)
 	}

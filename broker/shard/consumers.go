@@ -6,32 +6,22 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
 // consumers attaches and detaches the consumers of the leader's queues, and tracks their credit.
 type consumers struct{ featureBase }
 
-// Credit returns link credit for deliveries that were written to clients' sockets.
-func (s *Replica) Credit(p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	s.withTerm(term, func(l *leader) { l.consumers.applyCredit(incarnation, p) })
+// Credit returns link credit for deliveries that were written to a client's socket.
+func (s *Replica) Credit(c peer.Credit) {
+	s.withTerm(c.Term, func(l *leader) { l.consumers.applyCredit(&c) })
 }
 
-func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader) {
-	for p.More() && p.Err() == nil {
-		id, c := mq.QueueID(p.Uint()), mq.ConsumerID(p.Uint())
-		messages, bytes := max(0, int(p.Uint())), max(0, int(p.Uint()))
-		if p.Err() != nil {
-			return
-		}
-		k := dispatch.Key{Incarnation: incarnation, Consumer: c}
-		cs.l.arrivals.updateDeferred(k, func(a *peer.Attachment) { a.MarkRead(messages, bytes) })
-		if q := cs.l.queues[id]; q != nil {
-			q.addCredit(k, messages, bytes)
-			cs.l.markDirty(q)
-		}
+func (cs *consumers) applyCredit(c *peer.Credit) {
+	cs.l.arrivals.updateDeferred(c.Key, func(a *peer.Attachment) { a.MarkRead(c.Messages, c.Bytes) })
+	if q := cs.l.queues[c.Queue]; q != nil {
+		q.addCredit(c.Key, c.Messages, c.Bytes)
+		cs.l.markDirty(q)
 	}
 }
 
@@ -50,11 +40,8 @@ func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 // applies to attached and refused consumers and to those in deferred reports, even if the request itself must
 // be retried. The reason is that the consumer's node may stop waiting for the response, and a message sent
 // without ack after that would be lost.
-func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
-	incarnation := mq.IncarnationID(p.Uint())
-	at := peer.ReadAttachment(&p)
-	at.Incarnation = incarnation
-	if p.Err() != nil || at.Prefetch != mq.NoCredit {
+func (cs *consumers) pauseIfNoCredit(id mq.QueueID, at *peer.Attachment) {
+	if at.Prefetch != mq.NoCredit {
 		return
 	}
 	if q := cs.l.queues[id]; q != nil {
@@ -63,86 +50,64 @@ func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
 	cs.l.arrivals.updateDeferred(at.Key, func(a *peer.Attachment) { a.Prefetch = mq.NoCredit })
 }
 
-func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	incarnation := mq.IncarnationID(p.Uint())
-	at := peer.ReadAttachment(p)
-	isUpdate := p.Bool()
-	if p.More() { // only a consumer with a grant or an epoch has these
-		at.ReadGrantState(p)
-	}
-	if p.More() {
-		at.Epoch = p.Uint()
-	}
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
-	if cs.l.homes.resumedNodes[a.From] != incarnation || !cs.l.opened {
+func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, at peer.Attach) {
+	if cs.l.homes.resumedNodes[a.From] != at.Incarnation || !cs.l.opened {
 		a.TryAgain() // a resume is pending: the requester's would omit this consumer, and another node's may report an exclusive consumer
 		return
 	}
-	at.Incarnation = incarnation
 	q := cs.l.ensureQueue(rec)
 	if q.deleting {
 		a.TryAgain() // the queue is being deleted
 		return
 	}
-	if !isUpdate && !cs.l.admitRemoteUse(a, q) {
+	if !at.IsUpdate && !cs.l.admitRemoteUse(a, q) {
 		a.TryAgain() // retried until the queue has moved or is deleted
 		return
 	}
-	if !isUpdate && q.epoch.isStale(at.Epoch) {
+	if !at.IsUpdate && q.epoch.isStale(at.Epoch) {
 		a.Fail(rec.SupersededError())
 		return
 	}
-	if isUpdate {
+	if at.IsUpdate {
 		q.setPrefetch(at.Key, at.Prefetch)
 		cs.setTimeout(q, at.Key, at.Timeout)
 	} else if err := cs.attach(q, at.Consumer); err != nil {
 		a.Fail(rec.ExclusiveUseError())
 		return
 	}
-	if !isUpdate && at.Epoch != 0 && q.epoch.uncommitted {
+	if !at.IsUpdate && at.Epoch != 0 && q.epoch.uncommitted {
 		cs.l.requests.add(q.id, attachRequest, request{Request: a, key: at.Epoch})
 	} else {
-		a.OK(nil)
+		a.Done()
 	}
 	cs.l.markDirty(q)
 }
 
 // serveDetach ends a consumer, which may delete its queue.
-func (l *leader) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	k := dispatch.Key{Incarnation: mq.IncarnationID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
-	requeue, wasAttached := p.Bool(), p.Bool()
-	failed, late := p.Bool(), p.Bool()
-	endIndex, interrupted := p.Uint(), p.Bool()
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (l *leader) serveDetach(a peer.Request, rec *meta.Queue, d peer.Detach) {
 	if rec.AutoDelete && !l.opened {
 		a.TryAgain() // the leader does not know yet whether this was the last consumer
 		return
 	}
 	q := l.ensureQueue(rec)
-	if requeue {
-		l.returns.countConsumerReturns(q, k, failed)
+	if d.Requeues {
+		l.returns.countConsumerReturns(q, d.Key, d.HasFailed)
 	}
-	q.forgetRefused(k)
-	existed := q.dispatcher.Detach(k, requeue)
+	q.forgetRefused(d.Key)
+	existed := q.dispatcher.Detach(d.Key, d.Requeues)
 	switch {
-	case interrupted && rec.Durable:
+	case d.Interrupted && rec.Durable:
 		// The queue waits for the application to reconnect, even if other consumers have ended before.
 		q.use.consumerEnded, q.use.retryPending = false, false
-	case existed, wasAttached && q.use.lastUse.allowsAutoDelete(late):
+	case existed, d.WasAttached && q.use.lastUse.allowsAutoDelete(d.IsLate):
 		// A consumer that this leader does not know ended under an earlier leader, or before its node resumed.
-		q.noteConsumerEnd(endIndex)
+		q.noteConsumerEnd(d.EndIndex)
 	}
 	l.deletions.autoDeleteIfUnused(q)
 	if q.deleting {
 		l.requests.add(q.id, detachRequest, request{Request: a}) // the response follows the deletion
 	} else {
-		a.OK(nil)
+		a.Done()
 	}
 	l.markDirty(q)
 }

@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/internal/ordered"
 	"warren/mq"
 )
@@ -109,7 +108,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.homes.nodeOf[k.Incarnation], "deliveries", len(seqs))
 		q.dispatcher.RecordTimeout(k, len(seqs))
-		ts.sendRecall(q, k, seqs, now)
+		ts.sendTimedOut(q, k, seqs, now)
 		ts.applyLateVerdicts(q, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
@@ -142,13 +141,12 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, now uint32) {
-	const beginsProbation = true
-	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
-	f = fields.AppendUint(f, ts.l.term)
-	f = fields.AppendUint(f, 1)
-	f = peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f)
-	f = fields.AppendBool(f, beginsProbation)
-	f = fields.AppendUint(f, uint64(now))
-	ts.lane.Send(ts.l.homes.nodeOf[k.Incarnation], f)
+func (ts *timeouts) sendTimedOut(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, now uint32) {
+	notice := peer.TimedOut{
+		Term:            ts.l.term,
+		Held:            []peer.Unacked{{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}},
+		BeginsProbation: true,
+		Time:            now,
+	}
+	ts.lane.Send(ts.l.homes.nodeOf[k.Incarnation], peer.NewFrame(peer.FrameTimedOut, ts.group, notice.Layout))
 }

@@ -7,7 +7,6 @@ import (
 	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -48,12 +47,8 @@ type conditionalDelete struct {
 	readyCount        uint64 // messages that are deleted with the queue
 }
 
-func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	r := &conditionalDelete{request: a, ifUnused: p.Bool(), ifEmpty: p.Bool()}
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, remove peer.Remove) {
+	r := &conditionalDelete{request: a, ifUnused: remove.IfUnused, ifEmpty: remove.IfEmpty}
 	if r.ifUnused && !ds.l.homes.knowsAllConsumers(ds.host.View(), ds.l.ensureQueue(rec)) {
 		a.TryAgain() // not all consumers are known yet
 		return
@@ -82,10 +77,10 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 
 // prepareUnconditional sends the response to a node that is about to delete a queue. If the queue may have dead
 // letters left, it is closed first, because a later leader would not find their address in the metadata.
-func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, response []byte) {
+func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, response peer.QueueStat) {
 	st := ds.state.Queue(rec.ID)
 	if st == nil || st.Count() == 0 || !arguments.RulesOf(rec).DeadLetter {
-		a.OK(response)
+		a.OK(peer.CallStat, response)
 		return
 	}
 	q := ds.l.ensureQueue(rec)
@@ -95,7 +90,7 @@ func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, respo
 		stillValid: func(*meta.View, *meta.Queue) bool { return true },
 		done: func(closed bool, err error) {
 			if closed || err != nil {
-				a.OK(response)
+				a.OK(peer.CallStat, response)
 			} else {
 				a.TryAgain()
 			}
@@ -138,7 +133,7 @@ func (ds *deletions) finishDelete(r *conditionalDelete, deleted bool, err error)
 	case !deleted:
 		r.request.TryAgain() // the retry checks the conditions again, possibly on another leader
 	default:
-		r.request.OK(fields.AppendUint(fields.AppendUint(nil, r.readyCount), ds.host.View().Index()))
+		r.request.OK(peer.CallRemove, peer.Removed{Ready: r.readyCount, Index: ds.host.View().Index()})
 	}
 }
 
@@ -151,7 +146,7 @@ func (ds *deletions) endDeletion(q *leaderQueue) {
 		ds.autoDeleteIfUnused(q)
 	}
 	if !q.deleting {
-		ds.l.requests.respond(q.id, detachRequest, nil, func(a peer.Request) { a.OK(nil) })
+		ds.l.requests.respond(q.id, detachRequest, nil, peer.Request.Done)
 	}
 }
 

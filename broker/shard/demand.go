@@ -6,7 +6,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 )
 
 // demandWait is how long a CallDemand waits for a change. It bounds the life of an abandoned request.
@@ -35,12 +34,8 @@ func (*demands) forget(q *leaderQueue) {
 	q.watches = nil
 }
 
-func (ds *demands) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	w := &demandWatch{Request: a, lastDemand: p.Bool()}
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (ds *demands) serve(a peer.Request, rec *meta.Queue, lastDemand bool) {
+	w := &demandWatch{Request: a, lastDemand: lastDemand}
 	q := ds.l.ensureQueue(rec)
 	w.timer = ds.l.after(demandWait, func() {
 		if i := slices.Index(q.watches, w); i >= 0 {
@@ -63,7 +58,7 @@ func (ds *demands) notify(q *leaderQueue) {
 	q.watches = slices.DeleteFunc(q.watches, func(w *demandWatch) bool {
 		if w.lastDemand != demand {
 			w.timer.Stop()
-			w.OK(nil)
+			w.Done()
 		}
 		return w.lastDemand != demand
 	})

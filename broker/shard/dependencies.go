@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
+	"warren/broker/metadata/restart"
 	"warren/broker/peer"
 	"warren/fsm/dependency"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -62,30 +62,29 @@ func (d *dependencies) appendUnrecorded(dst []byte) []byte {
 	return d.state.AppendDependencies(dst, &d.wanted)
 }
 
-// receive handles CallNeed.
-func (d *dependencies) receive(p *fields.Reader) {
-	if set := dependency.ReadSet(p); p.Err() == nil && !d.l.passive {
+func (d *dependencies) receiveNeeds(_ peer.Request, set dependency.Set) {
+	if !d.l.passive {
 		d.wanted.Add(set.Needs...)
 	}
 }
 
-// serveStored serves CallStored.
-func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
+func (d *dependencies) serveStored(a peer.Request, query peer.StoredQuery) {
 	if d.diskLog == nil {
-		a.OK(dependency.Position{}.AppendTo(nil))
+		a.OK(peer.CallStored, peer.Stored{})
 		return
 	}
-	d.receive(p)
-	position := d.state.Position()
-	atOnce := p.More() && p.Bool()
-	if atOnce {
-		a.OK(fields.AppendUint(fields.AppendUint(position.AppendTo(nil), d.l.term), d.diskLog.ExpediteCommitted()))
+
+	d.receiveNeeds(a, query.Cause)
+	stored := peer.Stored{Position: d.state.Position()}
+	if query.AtOnce {
+		stored.Term, stored.Index = d.l.term, d.diskLog.ExpediteCommitted()
+		a.OK(peer.CallStored, stored)
 		return
 	}
 
 	go func() { // ends with the brief wait
 		if d.diskLog.AwaitStored() {
-			a.OK(position.AppendTo(nil))
+			a.OK(peer.CallStored, stored)
 		} else {
 			a.NotLeader()
 		}
@@ -144,14 +143,13 @@ func (s *Replica) Checked() {
 	s.leadIfCheckedLocked()
 }
 
-// AppendDependencyReport appends the group's ID and its dependency.Report, if this node certainly leads the log.
-func (s *Replica) AppendDependencyReport(dst []byte) []byte {
+// DependencyReport returns the group's report, if this node certainly leads the log.
+func (s *Replica) DependencyReport() (_ restart.GroupReport, leads bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isElected := s.leader != nil || s.heldTerm != 0
 	if !isElected || s.diskLog == nil || !s.log.Lease() {
-		return dst
+		return restart.GroupReport{}, false
 	}
-	report := s.state.DependencyReport()
-	return report.AppendTo(fields.AppendUint(dst, uint64(s.group)))
+	return restart.GroupReport{Group: s.group, Report: s.state.DependencyReport()}, true
 }

@@ -234,7 +234,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		dv.l.requests.set(q.id, getRequest, gets[1:])
 		if !ok {
 			q.stats.GetEmpty++
-			g.OK([]byte{peer.GotNothing})
+			g.OKJoined([]byte{peer.GotNothing}, nil)
 			continue
 		}
 		rec := dv.loadRecord(q, seq)
@@ -282,7 +282,7 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Ke
 		return
 	}
 	bodyRef := peer.Body{Number: dv.lentBodies.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
-	if !a.OK(bodyRef.Append(b)) {
+	if !a.OKJoined(bodyRef.Append(b), nil) {
 		dv.lentBodies.Release(a.From, bodyRef.Number)
 	}
 }
@@ -338,12 +338,8 @@ func (dv *deliveries) visibleCounts(q *leaderQueue, k dispatch.Key, seq mq.Seq, 
 	return n
 }
 
-func (dv *deliveries) serveGet(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	g := request{Request: a, consumer: dispatch.Key{Incarnation: mq.IncarnationID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}, noAck: p.Bool()}
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (dv *deliveries) serveGet(a peer.Request, rec *meta.Queue, get peer.Get) {
+	g := request{Request: a, consumer: get.Key, noAck: get.NoAck}
 	if dv.l.homes.resumedNodes[a.From] != g.consumer.Incarnation {
 		a.TryAgain()
 		return

@@ -69,7 +69,7 @@ func (es *epochs) finishRaise(q *leaderQueue, epoch uint64) {
 		return
 	}
 	q.epoch.uncommitted = false
-	es.l.requests.respond(q.id, attachRequest, func(r request) bool { return r.key == epoch }, func(a peer.Request) { a.OK(nil) })
+	es.l.requests.respond(q.id, attachRequest, func(r request) bool { return r.key == epoch }, peer.Request.Done)
 	es.l.requests.respond(q.id, attachRequest, nil, func(a peer.Request) { a.Fail(q.rec.SupersededError()) })
 	es.l.markDirty(q)
 }
@@ -82,8 +82,8 @@ func (es *epochs) forget(q *leaderQueue) {
 // lists the consumer, and the frame is sent again.
 func (es *epochs) cancel(k dispatch.Key) {
 	if node, ok := es.l.homes.nodeOf[k.Incarnation]; ok {
-		f := fields.AppendUint([]byte{peer.FrameSuperseded}, uint64(k.Incarnation))
-		es.lane.Send(node, fields.AppendUint(f, uint64(k.Consumer)))
+		notice := peer.Superseded{Key: k}
+		es.lane.Send(node, fields.Encode([]byte{peer.FrameSuperseded}, notice.Layout))
 	}
 }
 

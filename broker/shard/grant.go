@@ -3,7 +3,6 @@ package shard
 import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -14,12 +13,8 @@ import (
 type grants struct{ featureBase }
 
 // Grant handles a peer.FrameGrant.
-func (s *Replica) Grant(p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
-	if g := peer.ReadGrant(p); p.Err() == nil {
-		s.withTerm(term, func(l *leader) { l.grants.apply(id, k, g) })
-	}
+func (s *Replica) Grant(g peer.Granted) {
+	s.withTerm(g.Term, func(l *leader) { l.grants.apply(g.Queue, g.Key, g.Grant) })
 }
 
 func (gs *grants) apply(id mq.QueueID, k dispatch.Key, g dispatch.Grant) {
@@ -65,12 +60,11 @@ func (gs *grants) isExhausted(q *leaderQueue) bool {
 
 // send sends a report, after the deliveries that are buffered for its node.
 func (gs *grants) send(q *leaderQueue, r dispatch.Report) {
-	report := peer.GrantReport{Report: r}
+	report := peer.GrantReport{Term: gs.l.term, Report: r}
 	if r.Active || !r.SingleActive {
 		report.Available = gs.l.queueCounts(q.id).Ready
 	}
 	out := gs.l.deliveries.outputTo(gs.l.homes.nodeOf[r.Incarnation])
 	gs.l.deliveries.flush(out)
-	f := fields.AppendUint(append(make([]byte, 0, 48), peer.FrameGrantReport), uint64(gs.group))
-	gs.lane.Send(out.node, report.Append(fields.AppendUint(f, gs.l.term)))
+	gs.lane.Send(out.node, peer.NewFrame(peer.FrameGrantReport, gs.group, report.Layout))
 }

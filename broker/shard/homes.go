@@ -6,7 +6,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -50,8 +49,7 @@ func (hm *homes) disconnect(node mq.NodeID) {
 }
 
 func (hm *homes) announce(to mq.NodeID) {
-	f := fields.AppendUint([]byte{peer.FrameLead}, uint64(hm.group))
-	hm.announcedTo[to] = hm.lane.Send(to, fields.AppendUint(f, hm.l.term))
+	hm.announcedTo[to] = hm.lane.Send(to, peer.LeadFrame(hm.group, hm.l.term))
 }
 
 // suspend stops the deliveries to a node until it has resumed. Its waiting gets are retried, because its

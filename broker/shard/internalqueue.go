@@ -10,7 +10,6 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -34,23 +33,6 @@ func (iq *internalQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 	}
 	iq.l.requests.remove(q.id, listRequest, func(r request) bool { return r.detail.(func() bool)() })
 	iq.l.policies.commitExits(q)
-}
-
-func (iq *internalQueues) serveRequest(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
-	switch {
-	case kind == peer.CallDelayed && rec.Role == meta.RoleDelayed:
-		iq.listDelayed(a, rec, p)
-	case kind == peer.CallCancelDelayed && rec.Role == meta.RoleDelayed:
-		iq.cancelDelayed(a, rec, p)
-	case kind == peer.CallNextDue && rec.Role == meta.RoleDelayed:
-		iq.listNextDue(a, rec)
-	case kind == peer.CallSendDelayed && rec.Role == meta.RoleDelayed:
-		iq.sendDelayed(a, rec, p)
-	case kind == peer.CallRecent && rec.Role == meta.RoleRecentHistory:
-		iq.listRecent(a, rec)
-	default:
-		a.Fail(peer.ErrFrame)
-	}
 }
 
 // An exchange of type x-delayed-message stores a message that has a delay, and routes it by x-delayed-type
@@ -164,22 +146,16 @@ func (iq *internalQueues) release(q *leaderQueue, seq mq.Seq) {
 }
 
 // listDelayed serves CallDelayed. Released messages are not listed.
-func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	from := mq.Seq(p.Uint())
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, from mq.Seq) {
 	q := iq.l.ensureQueue(rec)
-	var out []byte
-	n := 0
+	var out []peer.Delayed
 	iq.serveListing(q, a, func() bool {
 		st := iq.state.Queue(rec.ID)
 		if st == nil {
-			a.OK(out)
+			a.OK(peer.CallDelayed, out)
 			return true
 		}
-		for seq, ok := st.Next(from); ok && n < delayedShownMax; seq, ok = st.Next(seq + 1) {
+		for seq, ok := st.Next(from); ok && len(out) < delayedShownMax; seq, ok = st.Next(seq + 1) {
 			from = seq + 1
 			if q.dispatcher.IsHeld(seq) {
 				continue
@@ -188,31 +164,34 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 				from = seq
 				return false
 			}
-			n++
-			out = iq.appendDelayed(out, q, seq)
+			out = append(out, iq.describeDelayed(q, seq))
 		}
-		a.OK(out)
+		a.OK(peer.CallDelayed, out)
 		return true
 	})
 }
 
-func (iq *internalQueues) appendDelayed(out []byte, q *leaderQueue, seq mq.Seq) []byte {
+func (iq *internalQueues) describeDelayed(q *leaderQueue, seq mq.Seq) peer.Delayed {
 	r := iq.loadRecord(q, seq)
 	c := mq.Content(r.Body)
-	out = fields.AppendInt(fields.AppendUint(out, uint64(seq)), r.ExpiryMs)
-	out = fields.AppendBytes(fields.AppendBytes(out, c.Exchange()), c.RoutingKey())
-	return fields.AppendUint(out, uint64(len(c.Body())))
+	return peer.Delayed{
+		Seq:        seq,
+		DueMs:      r.ExpiryMs,
+		Exchange:   string(c.Exchange()),
+		RoutingKey: string(c.RoutingKey()),
+		BodyBytes:  uint64(len(c.Body())),
+	}
 }
 
-func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
+func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue, _ struct{}) {
 	q := iq.l.ensureQueue(rec)
-	var out []byte
+	var out []peer.Delayed
 	var next []delayedMessage
 	listed := false
 	iq.serveListing(q, a, func() bool {
 		st := iq.state.Queue(rec.ID)
 		if st == nil {
-			a.OK(out)
+			a.OK(peer.CallNextDue, out)
 			return true
 		}
 		if !listed {
@@ -229,9 +208,9 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
 				return false
 			}
-			out = iq.appendDelayed(out, q, seq)
+			out = append(out, iq.describeDelayed(q, seq))
 		}
-		a.OK(out)
+		a.OK(peer.CallNextDue, out)
 		return true
 	})
 	iq.l.markDirty(q)
@@ -239,43 +218,34 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 
 // sendDelayed serves CallSendDelayed: it releases a message early. If the term ends before the release is
 // committed, the delay continues.
-func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	seq := mq.Seq(p.Uint())
-	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, seq mq.Seq) {
 	q, st := iq.l.ensureQueue(rec), iq.state.Queue(rec.ID)
 	switch {
 	case !iq.l.opened || iq.l.exits.isThrottled(q):
 		a.TryAgain()
 	case st == nil || !st.Live(seq) || q.dispatcher.IsHeld(seq):
-		a.OK(fields.AppendBool(nil, false))
+		a.OK(peer.CallSendDelayed, false)
 	default:
 		iq.release(q, seq)
-		a.OK(fields.AppendBool(nil, true))
+		a.OK(peer.CallSendDelayed, true)
 	}
 }
 
 // cancelDelayed serves CallCancelDelayed, and responds after the removal is committed. A repeated request
 // gets the response that the message is not waiting.
-func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	seq, trashing := mq.Seq(p.Uint()), readOptionalTrashing(p)
-	st := iq.state.Queue(rec.ID)
+func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, cancel peer.CancelDelayed) {
+	seq, st := cancel.Seq, iq.state.Queue(rec.ID)
 	switch {
-	case p.Err() != nil:
-		a.Fail(peer.ErrFrame)
-		return
 	case !iq.l.opened:
 		a.TryAgain()
 		return
 	case st == nil || !st.Live(seq) || iq.l.ensureQueue(rec).dispatcher.IsHeld(seq):
-		a.OK(fields.AppendBool(nil, false))
+		a.OK(peer.CallCancelDelayed, false)
 		return
 	}
 	q := iq.l.ensureQueue(rec)
 	q.dispatcher.Withdraw(seq)
-	q.removeToTrash(seq, mq.Purged, trashing)
+	q.removeToTrash(seq, mq.Purged, cancel.Trashing)
 	iq.l.requests.add(q.id, cancelRequest, request{Request: a, key: uint64(seq)})
 	iq.l.policies.commitExits(q)
 }
@@ -284,7 +254,7 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 func (iq *internalQueues) applySettled(q *leaderQueue, first, last mq.Seq) {
 	if q.rec.Role == meta.RoleDelayed {
 		settled := func(r request) bool { return first <= mq.Seq(r.key) && mq.Seq(r.key) <= last }
-		iq.l.requests.respond(q.id, cancelRequest, settled, func(a peer.Request) { a.OK(fields.AppendBool(nil, true)) })
+		iq.l.requests.respond(q.id, cancelRequest, settled, func(a peer.Request) { a.OK(peer.CallCancelDelayed, true) })
 	}
 }
 
@@ -315,10 +285,10 @@ func (iq *internalQueues) trimHistory(q *leaderQueue, st *queue.Queue) {
 }
 
 // listRecent responds with the latest messages, oldest first.
-func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
+func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue, _ struct{}) {
 	st := iq.state.Queue(rec.ID)
 	if st == nil {
-		a.OK(nil)
+		a.Done()
 		return
 	}
 	q := iq.l.ensureQueue(rec)
@@ -329,7 +299,7 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 		}
 	}
 	slices.Reverse(seqs)
-	var records []segment.Record // the latest first
+	var recent []peer.Recent // the latest first
 	size := 0
 	iq.serveListing(q, a, func() bool {
 		for ; len(seqs) > 0 && size <= historyBytesMax; seqs = seqs[1:] {
@@ -339,15 +309,12 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // skip a message that was removed meanwhile
 				size += len(r.Body)
 				if size <= historyBytesMax {
-					records = append(records, r)
+					recent = append(recent, peer.Recent{Flags: r.Flags, Priority: r.Priority, Content: r.Body})
 				}
 			}
 		}
-		out := make([]byte, 0, min(size, historyBytesMax)+len(records)*16)
-		for _, r := range slices.Backward(records) {
-			out = fields.AppendBytes(append(out, r.Flags, r.Priority), r.Body)
-		}
-		a.OK(out)
+		slices.Reverse(recent)
+		a.OK(peer.CallRecent, recent)
 		return true
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -172,14 +171,6 @@ func (kp *keeping) startKeepingAcks(q *leaderQueue) {
 	kp.l.proposer.Add(proposer.Part{Ops: queue.AppendKeepAcks(nil, q.id, wanted), Own: true, Idle: true, Applied: func() {
 		q.keeping.proposesAcks = false
 	}})
-}
-
-// readOptionalTrashing reads the end of a request for a removal. The result is nil if the messages are not to be kept.
-func readOptionalTrashing(p *fields.Reader) *queue.Trashing {
-	if !p.More() {
-		return nil
-	}
-	return new(queue.ReadTrashing(p))
 }
 
 // appendTrash appends the operation that keeps what the next one removes from a queue, unless t is nil.

@@ -5,7 +5,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/broker/topology/arguments"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -23,17 +22,12 @@ type lateVerdict struct {
 }
 
 // Responded handles a peer.FrameResponded.
-func (s *Replica) Responded(p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
-	r := peer.ReadResponse(p)
-	if p.Err() == nil {
-		s.withTerm(term, func(l *leader) {
-			isCatchingUp := len(r.Late) > 0 && r.Overdue > 0
-			l.consumers.updateUnattached(id, k, func(a *peer.Attachment) { a.TimedOut, a.Overdue = isCatchingUp, r.Overdue })
-			l.timeouts.applyResponse(id, k, r)
-		})
-	}
+func (s *Replica) Responded(r peer.Responded) {
+	s.withTerm(r.Term, func(l *leader) {
+		isCatchingUp := len(r.Late) > 0 && r.Overdue > 0
+		l.consumers.updateUnattached(r.Queue, r.Key, func(a *peer.Attachment) { a.TimedOut, a.Overdue = isCatchingUp, r.Overdue })
+		l.timeouts.applyResponse(r.Queue, r.Key, r.Response)
+	})
 }
 
 // applyResponse handles a settlement by a consumer that has timed out.

@@ -32,6 +32,7 @@ type leader struct {
 	dispatchRetryPending bool                         // a timer will repeat the dispatch
 	readmitsBatches      bool                         // a reason to defer batches has ended, so the next dispatch admits them again
 	deferredBatches      map[mq.NodeID][]blockedBatch // of each node, in arrival order
+	handlers             peer.Handlers
 	requests             requestTable
 	lastToken            uint64 // the last token issued; a token identifies a purge or a viewRequest
 	proposer             *proposer.Proposer
@@ -133,7 +134,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.dependencies = addFeature(l, newDependencies())
 	l.applyPauses = addFeature(l, &applyPauses{})
 	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
-	l.undelivered = addFeature(l, &undeliveredLists{pending: map[mq.QueueID]undeliveredList{}})
+	l.undelivered = addFeature(l, &undeliveredLists{pending: map[mq.QueueID]peer.Undelivered{}})
 	l.arrivals = addFeature(l, newArrivals())
 	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]*departure{}, blockedQueues: map[mq.QueueID]bool{}})
 	l.homes = addFeature(l, newHomes())
@@ -179,6 +180,7 @@ func newLeader(c *core, term uint64) *leader {
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.latestMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.batches.requestResend,
 		Scarcity: c.cpuScarcity, Stamp: c.drawStamp(), Prefix: l.dependencies.appendUnrecorded,
 	})
+	l.addHandlers()
 	return l
 }
 
@@ -199,7 +201,7 @@ func (s *Replica) leadLocked(term uint64) {
 	l.opened = l.passive // it awaits no reports
 	l.undelivered.isFirstOfTerm = term > s.lastLedTerm
 	l.undelivered.applyResignation(s.lastResignation)
-	s.lastResignation = resignation{}
+	s.lastResignation = peer.Resignation{}
 	s.leader, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
@@ -219,7 +221,7 @@ func (s *Replica) Follow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, local := s.group.Local(); s.leader != nil && !local {
-		peer.Resign(s.lane, s.group, s.leader.undelivered.encodeResignation())
+		peer.Resign(s.lane, s.group, s.leader.undelivered.resignation())
 	}
 	s.stepDownLocked()
 }

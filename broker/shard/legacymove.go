@@ -17,9 +17,10 @@ func (mv *moves) inherit(q *leaderQueue) {
 			return
 		}
 
-		p := fields.Read(m.To)
+		var to browse.Destination
+		_ = fields.Decode(m.To, to.Layout) // the leader of that release has encoded it
 		q.dispatcher.Withdraw(m.Seq)
-		mv.l.sender.ResendOlderMove(q.id, address.Move(q.rec, browse.ReadDestination(&p)), m.Seq)
+		mv.l.sender.ResendOlderMove(q.id, address.Move(q.rec, to), m.Seq)
 	})
 }
 

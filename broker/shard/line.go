@@ -7,7 +7,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -45,19 +44,13 @@ type lineEntry struct {
 }
 
 // Wait handles a peer.FrameWait.
-func (s *Replica) Wait(from mq.NodeID, p *fields.Reader) {
-	w := peer.ReadWait(p)
-	if p.Err() == nil {
-		s.withActiveLeader(func(l *leader) { l.lengths.lines.update(from, w) })
-	}
+func (s *Replica) Wait(from mq.NodeID, w peer.Wait) {
+	s.withActiveLeader(func(l *leader) { l.lengths.lines.update(from, w) })
 }
 
 // Places handles a peer.FramePlaces.
-func (s *Replica) Places(p *fields.Reader) {
-	places := peer.ReadPlaces(p)
-	if p.Err() == nil {
-		s.withTerm(places.Term, func(l *leader) { l.sender.UsePlaces(places) })
-	}
+func (s *Replica) Places(places peer.Places) {
+	s.withTerm(places.Term, func(l *leader) { l.sender.UsePlaces(places) })
 }
 
 func (ls *lines) forget(q *leaderQueue) { delete(ls.byQueue, q.id) }

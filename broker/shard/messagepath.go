@@ -200,7 +200,7 @@ func (l *leader) applyEffects(fx *queue.Effects, commit commitTimes) {
 	}
 	for _, p := range fx.Purged {
 		if a, ok := l.requests.take(p.Queue, purgeRequest, p.Token); ok {
-			a.OK(fields.AppendUint(nil, p.Count))
+			a.OK(peer.CallPurge, p.Count)
 			l.markDirtyByID(p.Queue)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"warren/broker/route/address"
 	"warren/broker/shard/handover"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -23,8 +22,6 @@ type messageKey struct {
 }
 
 const (
-	// MoveMax is the maximum number of messages in one request.
-	MoveMax = 256
 	// concurrentMovesMax is how many requests a leader serves concurrently.
 	concurrentMovesMax = 32
 )
@@ -46,31 +43,17 @@ type moveJob struct {
 	nPending int    // seqs without an outcome
 }
 
-// serveMove responds when the outcome for each message is known. The request may arrive twice. Deleted messages go
-// to the trash, unless trashing is nil.
-func (mv *moves) serveMove(a peer.Request, q *leaderQueue, trashing *queue.Trashing, p *fields.Reader) {
-	job := moveJob{id: p.Uint(), queue: q.id}
-	deletes, to := p.Bool(), browse.ReadDestination(p)
-	last := mq.Seq(0)
-	for p.More() && p.Err() == nil && len(job.seqs) < MoveMax {
-		distance := mq.Seq(p.Uint())
-		if distance == 0 || last+distance < last {
-			p.Fail()
-		}
-		last += distance
-		job.seqs = append(job.seqs, last)
-	}
+// serve responds when the outcome for each message is known. The request may arrive twice.
+func (mv *moves) serve(a peer.Request, q *leaderQueue, m *peer.Move) {
+	job := moveJob{id: m.ID, queue: q.id, seqs: m.Seqs}
 	switch existingJob := mv.activeJobs[job.id]; {
-	case p.Err() != nil || p.More():
-		a.Fail(peer.ErrFrame)
-		return
 	case existingJob != nil:
 		mv.l.requests.take(existingJob.queue, moveRequest, job.id) // replace the earlier request, whose connection was lost
 		mv.l.requests.add(existingJob.queue, moveRequest, request{Request: a, key: job.id})
 		return
 	case mv.repeatResponse(job.id, a):
 		return
-	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deleting || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-MoveMax):
+	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deleting || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-peer.MoveMax):
 		a.TryAgain()
 		return
 	}
@@ -78,12 +61,12 @@ func (mv *moves) serveMove(a peer.Request, q *leaderQueue, trashing *queue.Trash
 	mv.activeJobs[job.id] = &job
 	mv.l.requests.add(q.id, moveRequest, request{Request: a, key: job.id})
 	switch {
-	case deletes:
-		mv.deleteMessages(q, &job, trashing)
-	case to.Copy != 0:
-		mv.copyMessages(q, &job, &to)
+	case m.Deletes:
+		mv.deleteMessages(q, &job, m.Trashing)
+	case m.To.Copy != 0:
+		mv.copyMessages(q, &job, &m.To)
 	default:
-		mv.moveMessages(q, &job, &to)
+		mv.moveMessages(q, &job, &m.To)
 	}
 	mv.respondIfDone(&job)
 	mv.l.markDirty(q)
@@ -228,7 +211,7 @@ func (mv *moves) respondIfDone(job *moveJob) {
 	}
 	mv.finishedJobs = append(mv.finishedJobs, job)
 	if a, ok := mv.l.requests.take(job.queue, moveRequest, job.id); ok {
-		a.OK(job.outcomes)
+		a.OK(peer.CallMove, job.outcomes)
 	}
 }
 
@@ -236,7 +219,7 @@ func (mv *moves) respondIfDone(job *moveJob) {
 func (mv *moves) repeatResponse(id uint64, a peer.Request) bool {
 	at := slices.IndexFunc(mv.finishedJobs, func(job *moveJob) bool { return job.id == id })
 	if at >= 0 {
-		a.OK(mv.finishedJobs[at].outcomes)
+		a.OK(peer.CallMove, mv.finishedJobs[at].outcomes)
 	}
 	return at >= 0
 }

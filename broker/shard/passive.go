@@ -7,9 +7,7 @@ import (
 	"warren/broker/shard/proposer"
 	"warren/broker/standby"
 	"warren/fsm/lineage"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -89,54 +87,39 @@ func (l *leader) applyPassiveEffects(fx *queue.Effects) {
 	l.statistics.countStored(fx.Deleted)
 }
 
-// servePassive serves the requests that change nothing. rec may be nil.
-func (l *leader) servePassive(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
-	refusal := l.host.View().PassiveError()
+// admitPassive reports whether a passive group serves a request now. Otherwise it responds.
+func (l *leader) admitPassive(a peer.Request, c conditions) bool {
+	view := l.host.View()
+	refusal := view.PassiveError()
 	switch {
 	case refusal == nil || !l.log.Lease():
 		a.TryAgain()
-	case kind == peer.CallListWaiting:
-		l.serveListWaiting(a, p)
-	case rec == nil:
-		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
-	case kind == peer.CallStat:
-		l.serveStat(a, rec, p)
-	case kind == peer.CallBrowse:
-		l.serveBrowse(a, rec, p)
-	case kind == peer.CallStream:
-		l.serveStream(a, rec, p)
-	case kind == peer.CallReadKeys:
-		l.compacted.serveRead(a, rec, p)
+	case c.isRead:
+		return true
+	case view.QueueByID(a.Queue) == nil:
+		a.Fail(errQueueDeleted)
 	default:
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "%s", refusal.Text))
 	}
+	return false
 }
 
-// serveMirror serves CallMirror: it commits a step, and then responds.
-//
-//	request:  bool list wants | step
-//	response: the wants, if they were requested
-func (l *leader) serveMirror(a peer.Request, p *fields.Reader) {
-	listsWants, encoded := p.Bool(), p.Rest()
-	step, err := queue.ParseMirrorStep(encoded)
-	if err != nil {
-		a.Fail(peer.ErrFrame)
-		return
-	}
+// serveMirror commits a step, and then responds.
+func (l *leader) serveMirror(a peer.Request, m standby.Mirror) {
 	l.lastToken++
 	token := l.lastToken
 	l.requests.add(0, mirrorRequest, request{Request: a, key: token})
-	l.proposer.Add(proposer.Part{Ops: queue.AppendMirrorStep(nil, encoded), Own: true, Last: true, Applied: func() {
+	l.proposer.Add(proposer.Part{Ops: queue.AppendMirrorStep(nil, &m.Step), Own: true, Last: true, Applied: func() {
 		l.requests.take(0, mirrorRequest, token)
-		switch err := l.state.CheckMirrorStep(&step); {
+		switch err := l.state.CheckMirrorStep(&m.Step); {
 		case errors.Is(err, lineage.ErrDiverged):
 			a.Fail(standby.ErrDiverged)
 		case err != nil:
 			a.Fail(err)
-		case listsWants:
-			a.OK(standby.AppendWants(nil, l.state.Wants(l.streams.Lacks)))
+		case m.ListsWants:
+			a.OK(standby.CallMirror, l.state.Wants(l.streams.Lacks))
 		default:
-			a.OK(nil)
+			a.Done()
 		}
 	}})
 }

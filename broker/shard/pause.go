@@ -4,7 +4,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 )
 
 // Whether a queue is paused is part of its record in the metadata. A paused queue has an allowance of 0, so its
@@ -17,9 +16,8 @@ import (
 type pauses struct{ featureBase }
 
 // serve responds to a CallRequireView once the index is committed.
-func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	index := p.Uint()
-	if p.Err() != nil || index == 0 {
+func (ps *pauses) serve(a peer.Request, rec *meta.Queue, index uint64) {
+	if index == 0 {
 		a.Fail(peer.ErrFrame)
 		return
 	}
@@ -35,7 +33,7 @@ func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		case st == nil || st.RequiredView() < index:
 			r.TryAgain() // the queue has been deleted or moved, or the entry must be proposed again
 		default:
-			r.OK(nil)
+			r.Done()
 		}
 		ps.l.markDirtyByID(q.id)
 	})

@@ -102,7 +102,7 @@ func (rs *rates) shedGets(q *leaderQueue) {
 	rs.l.requests.set(q.id, getRequest, gets[:int(limit)])
 	for _, g := range gets[int(limit):] {
 		q.stats.GetEmpty++
-		g.OK([]byte{peer.GotNothing})
+		g.OKJoined([]byte{peer.GotNothing}, nil)
 	}
 }
 

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -9,9 +10,9 @@ import (
 	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
+	"warren/storage/segment"
 )
 
 // A queue can move to another group while clients use it (broker/admin/relocate). The source leader reads the
@@ -49,52 +50,41 @@ func (s *Replica) Leads() bool {
 	return s.leader != nil && s.leader.opened && !s.leader.passive
 }
 
-// Copy reads a queue's messages from seq on, encoded for a queue.StepCopy, and returns the next position. An
+// Copy reads a queue's messages from a seq on, encoded for a queue.StepCopy, and returns the next position. An
 // empty result marks the end.
-func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error) {
-	maxBytes := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
-	for last := mq.Seq(0); len(messages) < maxBytes; {
+func (s *Replica) Copy(id mq.QueueID, from mq.Seq) (messages []byte, next mq.Seq, _ error) {
+	var refusal error
+	open := func(seq uint64) (chunk *segment.UncachedRead) {
 		s.mu.Lock()
+		defer s.mu.Unlock()
 		if s.leader == nil || s.leader.passive {
-			s.mu.Unlock()
-			return nil, 0, ErrNotLeader
+			refusal = ErrNotLeader
+			return nil
 		}
-		chunk, at, ok := s.bodies.UncachedRead(uint64(id), uint64(seq), false)
-		s.mu.Unlock()
-		if !ok {
-			return messages, seq, nil
-		}
-		if err := chunk.Load(); err != nil {
-			chunk.Release()
-			if !s.dropsUnreadable(id, err) {
-				return nil, 0, err
-			}
-			time.Sleep(leavePoll)
-			continue
-		}
-		_, end := chunk.Span()
-		for ; at <= end && len(messages) < maxBytes; at++ {
-			if !chunk.Has(at) {
-				continue
-			}
-			r := chunk.Record(at)
-			if len(r.Body) > movableBytesMax {
-				chunk.Release()
-				return nil, 0, errMessageTooLarge
-			}
-			if len(messages)+len(r.Body) > movableBytesMax {
-				break
-			}
-			messages = queue.AppendCopiedMessage(messages, last, mq.Seq(at), r.Flags, r.Priority, r.ExpiryMs, r.Body)
-			last = mq.Seq(at)
-		}
-		chunk.Release()
-		seq = mq.Seq(at)
-		if at <= end {
-			break
-		}
+		chunk, _, _ = s.bodies.UncachedRead(uint64(id), seq, false)
+		return chunk
 	}
-	return messages, seq, nil
+
+	maxBytes, last := tuning.Lower(s.limits.RegroupPageBytes, copyBytes), mq.Seq(0)
+	add := func(seq uint64, r segment.Record) (more bool) {
+		if len(r.Body) > movableBytesMax {
+			refusal = errMessageTooLarge
+		}
+		if len(messages)+len(r.Body) > movableBytesMax {
+			return false
+		}
+		messages = queue.AppendCopiedMessage(messages, last, mq.Seq(seq), r.Flags, r.Priority, r.ExpiryMs, r.Body)
+		last, from = mq.Seq(seq), mq.Seq(seq)+1
+		return len(messages) < maxBytes
+	}
+
+	for {
+		err := segment.Walk(uint64(from), open, add)
+		if err == nil || !s.dropsUnreadable(id, err) {
+			return messages, from, cmp.Or(err, refusal)
+		}
+		time.Sleep(leavePoll)
+	}
 }
 
 // dropsUnreadable reports whether the messages that a read has failed for are being removed, so that a move can
@@ -230,15 +220,14 @@ func (rl *relocator) canLeave(id mq.QueueID) bool {
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
-func (rl *relocator) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
-	step := p.Rest()
+func (rl *relocator) serveStep(a peer.Request, step []byte) {
 	r, err := queue.CheckStep(step)
-	if err != nil || r.Queue != id || r.Step > queue.StepActivate {
+	if err != nil || r.Queue != a.Queue || r.Step > queue.StepActivate {
 		a.Fail(peer.ErrFrame)
 		return
 	}
 	r.Done = true
-	rl.l.requests.add(id, stepRequest, request{Request: a, detail: r})
+	rl.l.requests.add(a.Queue, stepRequest, request{Request: a, detail: r})
 	// A StepPrepare must be last in its entry, because it deletes what remains from the queue's earlier time
 	// in this group.
 	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.StepPrepare})
@@ -292,7 +281,7 @@ func (rl *relocator) applyStep(r *queue.RelocationResult) {
 			rl.l.markDirty(rl.l.ensureQueue(rec)) // after endLostArrival, no metadata change follows that would activate the queue
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
-		rl.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
+		rl.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(peer.CallStep, r.Done) })
 	}
 }
 

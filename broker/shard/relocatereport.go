@@ -7,7 +7,6 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -130,25 +129,8 @@ type queueReport struct {
 	queue       mq.QueueID
 	consumers   []peer.Attachment
 	held        []peer.Unacked
-	returns     []movedReturn
+	returns     []peer.MovedReturn
 	generation  uint64 // the node's arrivals.reportGeneration when the report arrived
-}
-
-// movedReturn holds messages that a consumer returned while its queue moved, and how it returned them.
-type movedReturn struct {
-	peer.Unacked
-	how peer.Return
-}
-
-// parseReturns reads the returned messages of a FrameRelocated.
-func parseReturns(p *fields.Reader) (all []movedReturn) {
-	for range p.Count() {
-		how := peer.ReadReturn(p)
-		for _, u := range peer.ReadUnacked(p) {
-			all = append(all, movedReturn{u, how})
-		}
-	}
-	return all
 }
 
 // applyReturnToDeferred removes returned messages from the deferred reports, because the node will not return
@@ -167,25 +149,17 @@ func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.
 }
 
 // ResumeQueue receives a node's consumers and unacknowledged messages of a queue that has moved here.
-func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
-	term := p.Uint()
-	x := queueReport{from: from, queue: mq.QueueID(p.Uint()), incarnation: mq.IncarnationID(p.Uint())}
-	x.consumers, x.held = parseAttachments(p), peer.ReadUnacked(p)
-	readUnread(p, x.consumers)
-	x.returns = parseReturns(p)
-	readServed(p, x.consumers)
-	peer.ReadTimeouts(p, x.held)
-	readLatest(p, x.consumers)
-	readGrants(p, x.consumers)
-	peer.ReadEpochs(p, x.consumers, x.held)
-	peer.ReadTimeoutStates(p, x.consumers, x.held)
-	if p.Err() != nil {
-		s.slog.Warn("dropped a malformed consumer state report for a moved queue", "peer", from)
-		return
-	}
-	s.withTerm(term, func(l *leader) {
-		x.generation = l.arrivals.reportGeneration[from]
-		l.resumes.applyQueueReport(&x)
+func (s *Replica) ResumeQueue(from mq.NodeID, r peer.Relocated) {
+	s.withTerm(r.Term, func(l *leader) {
+		l.resumes.applyQueueReport(&queueReport{
+			from:        from,
+			incarnation: r.Incarnation,
+			queue:       r.Queue,
+			consumers:   r.Consumers,
+			held:        r.Held,
+			returns:     r.Returns,
+			generation:  l.arrivals.reportGeneration[from],
+		})
 	})
 }
 
@@ -221,7 +195,7 @@ func (rs *resumes) applyQueueReport(x *queueReport) {
 		for _, r := range x.returns { // apply the returns before any dispatch, so that the messages keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.dispatcher.Claim(k, r.Seqs, st)
-			rs.l.settlements.handleReturn(q, r.how, k, r.Seqs)
+			rs.l.settlements.handleReturn(q, r.How, k, r.Seqs)
 		}
 	}
 	ar.markReported(x.queue, x.from)

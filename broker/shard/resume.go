@@ -7,7 +7,6 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -50,23 +49,8 @@ func (rs *resumes) start() {
 }
 
 // Resume receives a node's report of all its consumers and unacknowledged messages.
-func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	consumers := parseAttachments(p)
-	held := peer.ReadUnacked(p)
-	reportIndex := p.Uint()
-	readUnread(p, consumers)
-	readServed(p, consumers)
-	peer.ReadTimeouts(p, held)
-	readLatest(p, consumers)
-	readGrants(p, consumers)
-	peer.ReadEpochs(p, consumers, held)
-	peer.ReadTimeoutStates(p, consumers, held)
-	if p.Err() != nil {
-		s.slog.Warn("dropped a malformed consumer state report", "peer", from)
-		return
-	}
-	s.withTerm(term, func(l *leader) { l.resumes.applyReport(from, incarnation, reportIndex, consumers, held) })
+func (s *Replica) Resume(from mq.NodeID, r peer.Resume) {
+	s.withTerm(r.Term, func(l *leader) { l.resumes.applyReport(from, r.Incarnation, r.Index, r.Consumers, r.Held) })
 }
 
 // applyReport applies a node's report of all its consumers, made at metadata index reportIndex.
@@ -163,50 +147,6 @@ func (rs *resumes) checkNextIncarnation(node mq.NodeID, deadline time.Time) {
 		if owner == node {
 			rs.dropIncarnation(incarnation)
 		}
-	}
-}
-
-func parseAttachments(p *fields.Reader) []peer.Attachment {
-	var out []peer.Attachment
-	for range p.Count() {
-		q := mq.QueueID(p.Uint())
-		a := peer.ReadAttachment(p)
-		a.Queue = q
-		out = append(out, a)
-	}
-	return out
-}
-
-// readUnread reads, for each consumer, how many deliveries and bytes its client has not read yet.
-func readUnread(p *fields.Reader, consumers []peer.Attachment) {
-	for i := range consumers {
-		consumers[i].ReadUnread(p)
-	}
-}
-
-// readServed reads, for each consumer, whether it has received a delivery.
-func readServed(p *fields.Reader, consumers []peer.Attachment) {
-	for i := range consumers {
-		consumers[i].Served = p.Bool()
-	}
-}
-
-// readLatest reads the latest delivery of each consumer. It is encoded as three lists.
-func readLatest(p *fields.Reader, consumers []peer.Attachment) {
-	for i := range consumers {
-		consumers[i].Latest.Seq = mq.Seq(p.Uint())
-	}
-	for i := range consumers {
-		consumers[i].Latest.Arrived, consumers[i].Latest.Term = p.Uint(), p.Uint()
-	}
-	for i := range consumers {
-		consumers[i].Latest.Lapsed = p.Bool()
-	}
-}
-
-func readGrants(p *fields.Reader, consumers []peer.Attachment) {
-	for i := range consumers {
-		consumers[i].ReadGrantState(p)
 	}
 }
 

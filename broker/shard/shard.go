@@ -63,11 +63,11 @@ type Replica struct {
 	// Guarded by mu.
 	applied         uint64
 	staging         staging
-	leader          *leader     // nil while another node leads
-	heldTerm        uint64      // a term that this node has won, while its leader waits for Host.IsChecked
-	lastResignation resignation // for the next term that this node leads in
-	lastLedTerm     uint64      // the latest term that this node led in
-	lastPrioritized mq.QueueID  // the latest addition to prioritizedQueues, which the next message probably repeats
+	leader          *leader          // nil while another node leads
+	heldTerm        uint64           // a term that this node has won, while its leader waits for Host.IsChecked
+	lastResignation peer.Resignation // for the next term that this node leads in
+	lastLedTerm     uint64           // the latest term that this node led in
+	lastPrioritized mq.QueueID       // the latest addition to prioritizedQueues, which the next message probably repeats
 	digests         consistency.Digests
 	reclaimWanted   chan struct{} // cap 1
 	stateToken      uint64        // identifies state in a standby.Cursor; 0 until it is needed

@@ -11,7 +11,6 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -68,15 +67,14 @@ func (s *Replica) LeasedTerm() (term uint64, began time.Time, ok bool) {
 
 // serveStream responds to a query about a stream. It needs the lease: a stale publishing ID would make
 // a publisher reuse IDs, and its new messages would be dropped as duplicates.
-func (l *leader) serveStream(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	if l.streams == nil {
+func (l *leader) serveStream(a peer.Request, rec *meta.Queue, name string) {
+	switch {
+	case l.streams == nil:
 		a.Fail(peer.ErrFrame)
-	} else if !l.log.Lease() {
+	case !l.log.Lease():
 		a.TryAgain()
-	} else if response, err := l.streams.Serve(rec.ID, p); err != nil {
-		a.Fail(err)
-	} else {
-		a.OK(response)
+	default:
+		a.OK(streamlog.CallQuery, l.streams.Query(rec.ID, name))
 	}
 }
 

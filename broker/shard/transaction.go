@@ -9,7 +9,6 @@ import (
 	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -46,18 +45,16 @@ func (ts *transactions) applyCommitted(c *queue.Committed) {
 
 // serveArrival serves CallArrival: it responds when all messages of a committed transaction have left the
 // transaction queue.
-func (ts *transactions) serveArrival(a peer.Request, id mq.QueueID, p *fields.Reader) {
-	event := queue.Completed{Source: id.Source(), ID: queue.TransactionID(p.Uint())}
+func (ts *transactions) serveArrival(a peer.Request, id queue.TransactionID) {
+	event := queue.Completed{Source: a.Queue.Source(), ID: id}
 	switch {
-	case p.Err() != nil:
-		a.Fail(peer.ErrFrame)
-	case ts.state.HasTransaction(id, event.ID):
+	case ts.state.HasTransaction(a.Queue, id):
 		ts.arrivalRequests[event] = append(ts.arrivalRequests[event], a)
 		ts.scheduleSweep()
 	case !ts.log.Lease():
 		a.TryAgain() // another leader may have committed the transaction
 	default:
-		a.OK(nil)
+		a.Done()
 	}
 }
 
@@ -83,7 +80,7 @@ func (ts *transactions) scheduleSweep() {
 // applyCompleted responds to the requests that waited for a transaction.
 func (ts *transactions) applyCompleted(c queue.Completed) {
 	for _, a := range ts.arrivalRequests[c] {
-		a.OK(nil)
+		a.Done()
 	}
 	delete(ts.arrivalRequests, c)
 }

@@ -91,7 +91,7 @@ func (tr *trashRequests) serveStream(a peer.Request, id mq.QueueID, r *trash.Req
 			inspectReturn(&report.Stream, st, r, tr.nowMs())
 		}
 	})
-	a.OK(report.AppendTo(nil))
+	trash.Respond(a, &report)
 }
 
 // claimStreamErasure returns the size of a set that the requester is about to erase by a command. Nodes with equal disks

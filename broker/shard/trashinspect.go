@@ -16,7 +16,7 @@ const ttlSlackMs = 1000
 func (tr *trashRequests) serveInspect(a peer.Request, id mq.QueueID, r *trash.Request) {
 	report, st := tr.reportOn(id), tr.state.Queue(id)
 	if st == nil {
-		a.OK(report.AppendTo(nil))
+		trash.Respond(a, report)
 		return
 	}
 
@@ -36,7 +36,7 @@ func (tr *trashRequests) serveInspect(a peer.Request, id mq.QueueID, r *trash.Re
 	}
 	report.Selected = tr.measureKept(id, seqs)
 	if !r.ChecksTTL {
-		a.OK(report.AppendTo(nil))
+		trash.Respond(a, report)
 		return
 	}
 
@@ -70,7 +70,7 @@ func (c *ttlCheck) serve(a peer.Request, seqs queue.SeqSet, report *trash.Report
 			report.TTL = c.judge(seq)
 		}
 	}
-	a.OK(report.AppendTo(nil))
+	trash.Respond(a, report)
 }
 
 // seek captures the chunk of a message. It reads it only if its messages can expire.

@@ -14,9 +14,15 @@ import (
 const listedSetsMax = 2048
 
 // serveList responds with the sets in the trash, from a queue on.
-func (tr *trashRequests) serveList(a peer.Request, v *meta.View, from mq.QueueID, r *trash.Request) {
+func (tr *trashRequests) serveList(a peer.Request, r trash.Request) {
+	v := tr.host.View()
+	if !tr.isCurrent(v, &r) {
+		a.TryAgain()
+		return
+	}
+
 	ids := tr.state.Queues()
-	start, _ := slices.BinarySearch(ids, from)
+	start, _ := slices.BinarySearch(ids, a.Queue)
 
 	var page trash.Page
 	for _, id := range ids[start:] {
@@ -26,7 +32,7 @@ func (tr *trashRequests) serveList(a peer.Request, v *meta.View, from mq.QueueID
 		}
 		page.Sets = tr.appendSets(page.Sets, v, tr.state.Queue(id), r.Selection.Entry)
 	}
-	a.OK(page.AppendTo(nil))
+	a.OK(trash.CallList, page)
 }
 
 // appendSets appends the sets of a queue that an entry needs, or all if that is 0. The entry of a deletion needs all

@@ -6,11 +6,10 @@ import (
 	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
-// trashRequests serves peer.CallTrash. The requester checks permissions and limits.
+// trashRequests serves the calls of package trash. The requester checks permissions and limits.
 type trashRequests struct {
 	featureBase
 	erasing map[erasure]bool // proposed, and not applied yet
@@ -23,15 +22,16 @@ type erasure struct {
 	isAcked bool
 }
 
-func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) {
-	r, view := trash.ReadRequest(p), tr.host.View()
+// isCurrent reports whether this leader may answer. The requester may erase an entry on the strength of the answer.
+func (tr *trashRequests) isCurrent(v *meta.View, r *trash.Request) bool {
+	return tr.log.Lease() && v.Index() >= r.Index
+}
+
+func (tr *trashRequests) serve(a peer.Request, r trash.Request) {
+	id, view := a.Queue, tr.host.View()
 	switch {
-	case p.Done() != nil:
-		a.Fail(peer.ErrFrame)
-	case !tr.log.Lease() || view.Index() < r.Index:
-		a.TryAgain() // the requester may erase an entry on the strength of the answer, so that must be current
-	case r.Action == trash.List:
-		tr.serveList(a, view, id, &r)
+	case !tr.isCurrent(view, &r):
+		a.TryAgain()
 	case tr.l.passive && view.PassiveError() != nil:
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "%s", view.PassiveError().Text))
 	case tr.l.passive || !tr.l.opened || !tr.holds(view, id):
@@ -47,7 +47,7 @@ func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) 
 	case r.Action == trash.Erase:
 		tr.serveErase(a, id, &r)
 	default:
-		a.OK(tr.reportOn(id).AppendTo(nil))
+		trash.Respond(a, tr.reportOn(id))
 	}
 }
 
@@ -109,13 +109,13 @@ func (tr *trashRequests) commitAndReport(a peer.Request, id mq.QueueID, ops []by
 			a.TryAgain()
 			return
 		}
-		a.OK(tr.reportOn(id).AppendTo(nil))
+		trash.Respond(a, tr.reportOn(id))
 	})
 }
 
 func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Request) {
 	if st := tr.state.Queue(id); st == nil || !st.HasKept() {
-		a.OK(tr.reportOn(id).AppendTo(nil))
+		trash.Respond(a, tr.reportOn(id))
 		return
 	}
 
@@ -149,7 +149,7 @@ func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Requ
 		if isSpared := st != nil && !key.isAcked && !recurs && st.TrashedSet(key.entry) != nil; !isSpared {
 			report.Selected = erased
 		}
-		a.OK(report.AppendTo(nil))
+		trash.Respond(a, report)
 	})
 }
 

@@ -1,8 +1,7 @@
 package shard
 
 import (
-	"warren/broker/dispatch"
-	"warren/internal/fields"
+	"warren/broker/peer"
 	"warren/mq"
 )
 
@@ -16,109 +15,68 @@ import (
 // undeliveredRangesMax bounds the ranges in one request.
 const undeliveredRangesMax = 1 << 16
 
-// undeliveredList is the list of one queue.
-type undeliveredList struct {
-	attempt uint64 // the queue's latest move; a later one voids the list
-	ranges  []dispatch.Range
-}
-
-// resignation holds the lists that the leader of a term has left.
-type resignation struct {
-	term  uint64
-	lists map[mq.QueueID]undeliveredList
-}
-
 // undeliveredLists receives and makes the lists.
 type undeliveredLists struct {
 	featureBase
-	isFirstOfTerm bool                           // a term has further leaders if the cluster's role changes
-	pending       map[mq.QueueID]undeliveredList // of the queues that have no leaderQueue yet
-}
-
-func (list undeliveredList) append(b []byte, id mq.QueueID) []byte {
-	b = fields.AppendUint(fields.AppendUint(b, uint64(id)), list.attempt)
-	b = fields.AppendUint(b, uint64(len(list.ranges)))
-	for _, r := range list.ranges {
-		b = fields.AppendUint(fields.AppendUint(b, uint64(r.First)), uint64(r.Last))
-	}
-	return b
-}
-
-// readUndeliveredList reads what follows the queue's ID.
-func readUndeliveredList(p *fields.Reader) undeliveredList {
-	list := undeliveredList{attempt: p.Uint()}
-	for range p.Count() {
-		list.ranges = append(list.ranges, dispatch.Range{First: mq.Seq(p.Uint()), Last: mq.Seq(p.Uint())})
-	}
-	return list
+	isFirstOfTerm bool                            // a term has further leaders if the cluster's role changes
+	pending       map[mq.QueueID]peer.Undelivered // of the queues that have no leaderQueue yet
 }
 
 // listOf returns the list of a queue, with up to limit ranges.
-func (ul *undeliveredLists) listOf(id mq.QueueID, limit int) undeliveredList {
+func (ul *undeliveredLists) listOf(id mq.QueueID, limit int) peer.Undelivered {
 	q, st := ul.l.queues[id], ul.state.Queue(id)
 	switch {
 	case st == nil || st.Count() == 0 || st.IsArriving() || st.Epoch() != 0: // with an epoch, the mark also decides which messages are kept
-		return undeliveredList{}
+		return peer.Undelivered{}
 	case q == nil:
 		list := ul.pending[id]
-		return undeliveredList{list.attempt, list.ranges[:min(limit, len(list.ranges))]}
+		return peer.Undelivered{Attempt: list.Attempt, Ranges: list.Ranges[:min(limit, len(list.Ranges))]}
 	}
-	return undeliveredList{st.Attempt(), q.dispatcher.Undelivered(st.Last(), limit)}
+	return peer.Undelivered{Attempt: st.Attempt(), Ranges: q.dispatcher.Undelivered(st.Last(), limit)}
 }
 
 // inherit passes a queue's list, if there is one, to its dispatcher.
 func (ul *undeliveredLists) inherit(q *leaderQueue) {
 	list, st := ul.pending[q.id], ul.state.Queue(q.id)
 	delete(ul.pending, q.id)
-	if st != nil && st.Attempt() == list.attempt {
-		q.dispatcher.InheritUndelivered(list.ranges, st)
+	if st != nil && st.Attempt() == list.Attempt {
+		q.dispatcher.InheritUndelivered(list.Ranges, st)
 	}
 }
 
-// Undelivered returns the body of a peer.CallUndelivered for a queue that has left in the given attempt, or nil.
-func (s *Replica) Undelivered(id mq.QueueID, attempt uint64) (request []byte) {
-	s.withActiveLeader(func(l *leader) {
-		list := l.undelivered.listOf(id, undeliveredRangesMax)
-		if list.attempt == attempt && len(list.ranges) > 0 {
-			request = list.append(nil, id)
-		}
-	})
-	return request
+// Undelivered returns the list of a queue that has left in the given attempt. It may have no ranges.
+func (s *Replica) Undelivered(id mq.QueueID, attempt uint64) (list peer.Undelivered) {
+	s.withActiveLeader(func(l *leader) { list = l.undelivered.listOf(id, undeliveredRangesMax) })
+	if list.Attempt != attempt {
+		return peer.Undelivered{}
+	}
+	return list
 }
 
-// receiveArriving handles a peer.CallUndelivered.
-func (ul *undeliveredLists) receiveArriving(id mq.QueueID, p *fields.Reader) {
-	if ul.assignedQueue(id) != nil {
+func (ul *undeliveredLists) receiveArriving(a peer.Request, list peer.Undelivered) {
+	if ul.assignedQueue(a.Queue) != nil {
 		return // the move has ended; see endLostArrival
 	}
-	list, st := readUndeliveredList(p), ul.state.Queue(id)
-	if p.Err() == nil && st != nil && st.IsArriving() && st.Attempt() == list.attempt {
-		ul.pending[id] = list
+	st := ul.state.Queue(a.Queue)
+	if st != nil && st.IsArriving() && st.Attempt() == list.Attempt {
+		ul.pending[a.Queue] = list
 	}
 }
 
-// encodeResignation returns the body of a peer.CallResigned.
-func (ul *undeliveredLists) encodeResignation() []byte {
-	body, limit := fields.AppendUint(nil, ul.l.term), undeliveredRangesMax
+func (ul *undeliveredLists) resignation() peer.Resignation {
+	r, limit := peer.Resignation{Term: ul.l.term}, undeliveredRangesMax
 	for _, id := range ul.state.Queues() {
 		list := ul.listOf(id, limit)
-		if len(list.ranges) > 0 {
-			body, limit = list.append(body, id), limit-len(list.ranges)
+		if len(list.Ranges) > 0 {
+			r.Queues = append(r.Queues, peer.QueueUndelivered{Queue: id, Undelivered: list})
+			limit -= len(list.Ranges)
 		}
 	}
-	return body
+	return r
 }
 
-// Resigned receives the body of a peer.CallResigned.
-func (s *Replica) Resigned(p *fields.Reader) {
-	r := resignation{term: p.Uint(), lists: map[mq.QueueID]undeliveredList{}}
-	for p.More() && p.Err() == nil {
-		id := mq.QueueID(p.Uint())
-		r.lists[id] = readUndeliveredList(p)
-	}
-	if p.Err() != nil {
-		return
-	}
+// Resigned receives what another leader of the group has left.
+func (s *Replica) Resigned(r peer.Resignation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leader == nil {
@@ -128,13 +86,13 @@ func (s *Replica) Resigned(p *fields.Reader) {
 	}
 }
 
-func (ul *undeliveredLists) applyResignation(r resignation) {
-	if r.term+1 != ul.l.term || !ul.isFirstOfTerm || ul.l.opened {
+func (ul *undeliveredLists) applyResignation(r peer.Resignation) {
+	if r.Term+1 != ul.l.term || !ul.isFirstOfTerm || ul.l.opened {
 		return
 	}
-	for id, list := range r.lists {
-		ul.pending[id] = list
-		q := ul.l.queues[id]
+	for _, list := range r.Queues {
+		ul.pending[list.Queue] = list.Undelivered
+		q := ul.l.queues[list.Queue]
 		if q != nil {
 			ul.inherit(q)
 		}

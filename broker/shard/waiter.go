@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -36,39 +35,35 @@ type waiter struct {
 	cancel  func() // called instead when the queue or the leadership ends
 }
 
-// postpone makes a request wait if its outcome depends on unfinished work. It returns the waiter, whose proceed the
-// caller must set, or nil.
-func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byte) *waiter {
-	q := ws.l.queues[id]
-	if q == nil {
-		return nil
+// What the requests wait for. A message for which a consumer has credit is not ready, so all await the marks.
+var (
+	beforeCount   = waiter{awaitMarks: true, awaitExits: true}
+	beforeMove    = waiter{awaitMarks: true, awaitExits: true, awaitKeyHolders: true}
+	beforePurge   = waiter{awaitMarks: true, awaitExits: true, awaitKeyHolders: true, awaitDispatch: true}
+	beforeBarrier = waiter{awaitMarks: true, awaitDispatch: true}
+)
+
+// after calls proceed once the work that awaits selects is finished on a request's queue. awaits may be nil.
+func (ws *waiters) after(a peer.Request, awaits *waiter, proceed func()) {
+	q := ws.l.queues[a.Queue]
+	if q == nil || awaits == nil {
+		proceed()
+		return
 	}
-	var w waiter
-	switch kind {
-	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallDiscard, peer.CallRemove:
-		w.awaitReturnsUpTo, w.awaitExits = q.pendingReturns.lastProposal, true
-		w.awaitMarks = true // a message for which a consumer has credit is not ready
-		w.awaitKeyHolders = kind == peer.CallPurge || kind == peer.CallMove || kind == peer.CallDiscard
-		w.awaitDispatch = kind == peer.CallPurge && ws.l.isUpToDate() // consumers first get what they have credit for
-		if kind == peer.CallStat {
-			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their
-			// handovers must be committed first.
-			p := fields.Read(body)
-			declares, deletes := p.Bool(), p.Bool()
-			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, deletes
-		}
-		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.SettlingCount() > 0 // rejects may be among them
-	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
-		w.awaitDispatch, w.awaitMarks = true, true
-	default:
-		return nil
+
+	w := *awaits
+	if w.awaitExits {
+		w.awaitReturnsUpTo = q.pendingReturns.lastProposal
+		w.awaitDispatch = w.awaitDispatch && ws.l.isUpToDate() // otherwise the request is repeated anyway
 	}
+	w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.SettlingCount() > 0 // rejects may be among them
 	if !ws.mustWait(q, &w) {
-		return nil
+		proceed()
+		return
 	}
-	w.cancel = a.TryAgain
+
+	w.proceed, w.cancel = proceed, a.TryAgain
 	q.waiters = append(q.waiters, &w)
-	return &w
 }
 
 // beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and

@@ -2,60 +2,56 @@ package shard
 
 import (
 	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
 // This file serves an operator's requests about the handovers that wait for their destinations.
 
-// waitingListBytesMax is the size at which a response to CallListWaiting is truncated.
+// waitingListBytesMax is the size of the addresses at which a peer.WaitingList is truncated.
 const waitingListBytesMax = 128 << 10
 
-// serveListWaiting serves CallListWaiting.
-//
-//	request:  vhost
-//	response: bool truncated | for each entry: address with its queues | messages | milliseconds
-func (l *leader) serveListWaiting(a peer.Request, p *fields.Reader) {
-	vhost := p.Text()
-	if !l.admitWaitingRequest(a, p) {
+func (l *leader) serveListWaiting(a peer.Request, vhost string) {
+	if !l.isUpToDate() {
+		a.TryAgain()
 		return
 	}
-	var entries []byte
-	rest := l.sender.ListWaiting(vhost)
-	for ; len(rest) > 0 && len(entries) < waitingListBytesMax; rest = rest[1:] {
-		w := &rest[0]
-		entries = fields.AppendBytes(entries, w.Address.Append(nil, w.Targets))
-		entries = fields.AppendInt(fields.AppendUint(entries, uint64(w.Messages)), w.For.Milliseconds())
+
+	var list peer.WaitingList
+	bytes := 0
+	for _, w := range l.sender.ListWaiting(vhost) {
+		if bytes >= waitingListBytesMax {
+			list.IsTruncated = true
+			break
+		}
+		entry := peer.Waiting{Address: w.Address.Append(nil, w.Targets), Messages: uint64(w.Messages), ForMs: w.For.Milliseconds()}
+		list.Entries = append(list.Entries, entry)
+		bytes += len(entry.Address)
 	}
-	a.OK(append(fields.AppendBool(nil, len(rest) > 0), entries...))
+	a.OK(peer.CallListWaiting, list)
 }
 
-// serveDropWaiting serves CallDropWaiting: it drops one slice, and responds once that is committed. The caller passes
-// the term and the order of a response to its next request, so that a drop ends even if new messages keep arriving.
-//
-//	request:  term | last order, or 0 | n | n x queue
-//	response: term | last order | dropped | bool more
-func (l *leader) serveDropWaiting(a peer.Request, p *fields.Reader) {
-	term, lastOrder, queues := p.Uint(), p.Uint(), map[mq.QueueID]bool{}
-	for range p.Count() {
-		queues[mq.QueueID(p.Uint())] = true
-	}
-	trashing := readOptionalTrashing(p)
-	if !l.admitWaitingRequest(a, p) {
+func (l *leader) serveDropWaiting(a peer.Request, drop peer.DropWaiting) {
+	if !l.isUpToDate() {
+		a.TryAgain()
 		return
 	}
-	if term != l.term || lastOrder == 0 {
-		lastOrder = l.sender.LastOrder()
+
+	end := drop.DropEnd
+	if end.Term != l.term || end.LastOrder == 0 {
+		end = peer.DropEnd{Term: l.term, LastOrder: l.sender.LastOrder()}
+	}
+	queues := map[mq.QueueID]bool{}
+	for _, id := range drop.Queues {
+		queues[id] = true
 	}
 
-	l.handovers.dropTrashing = trashing
-	dropped, more := l.sender.DropWaiting(queues, lastOrder)
+	l.handovers.dropTrashing = drop.Trashing
+	dropped, more := l.sender.DropWaiting(queues, end.LastOrder)
 	l.handovers.dropTrashing = nil
 
-	response := fields.AppendUint(fields.AppendUint(nil, l.term), lastOrder)
-	response = fields.AppendBool(fields.AppendUint(response, uint64(dropped)), more)
+	response := peer.Dropped{DropEnd: end, Messages: uint64(dropped), HasMore: more}
 	if dropped == 0 {
-		a.OK(response)
+		a.OK(peer.CallDropWaiting, response)
 		return
 	}
 	l.lastToken++
@@ -64,20 +60,7 @@ func (l *leader) serveDropWaiting(a peer.Request, p *fields.Reader) {
 	l.proposer.AfterApplied(func() {
 		r, ok := l.requests.take(0, dropRequest, token)
 		if ok {
-			r.OK(response)
+			r.OK(peer.CallDropWaiting, response)
 		}
 	})
-}
-
-// admitWaitingRequest reports whether a parsed request can be served. Otherwise it responds.
-func (l *leader) admitWaitingRequest(a peer.Request, p *fields.Reader) bool {
-	switch {
-	case p.Err() != nil:
-		a.Fail(peer.ErrFrame)
-	case !l.isUpToDate():
-		a.TryAgain()
-	default:
-		return true
-	}
-	return false
 }

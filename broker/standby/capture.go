@@ -63,32 +63,29 @@ func (c *Capture) messages(ctx context.Context, wants []queue.Want) (_ iter.Seq2
 	}, bytes, nil
 }
 
-func (c *Capture) yieldQueue(id, seq uint64, yield pieceFunc) (more bool) {
+func (c *Capture) yieldQueue(id, from uint64, yield pieceFunc) (more bool) {
+	var last uint64
+	open := func(seq uint64) (chunk *segment.UncachedRead) {
+		chunk, last = c.nextRead(id, seq)
+		return chunk
+	}
+
 	var head []byte
-	for {
-		read, limit := c.nextRead(id, seq)
-		if read == nil {
-			return true
-		}
-		err := c.reportDamage(read.Load())
-		read.Release()
-		if err != nil {
-			yield(nil, err)
+	more = true
+	err := segment.Walk(from, open, func(seq uint64, r segment.Record) bool {
+		if seq > last {
 			return false
 		}
-		first, last := read.Span()
-		for seq = max(seq, first); seq <= min(last, limit); seq++ {
-			if !read.Has(seq) {
-				continue
-			}
-			r := read.Record(seq)
-			m := queue.Enqueued{Queue: mq.QueueID(id), Seq: mq.Seq(seq), Flags: r.Flags, Priority: r.Priority, ExpiryMs: r.ExpiryMs, Content: r.Body}
-			head = queue.AppendMessageHead(head[:0], &m)
-			if !yield(head, nil) || !yield(r.Body, nil) {
-				return false
-			}
-		}
+		m := queue.Enqueued{Queue: mq.QueueID(id), Seq: mq.Seq(seq), Flags: r.Flags, Priority: r.Priority, ExpiryMs: r.ExpiryMs, Content: r.Body}
+		head = queue.AppendMessageHead(head[:0], &m)
+		more = yield(head, nil) && yield(r.Body, nil)
+		return more
+	})
+	if err != nil {
+		yield(nil, c.reportDamage(err))
+		return false
 	}
+	return more
 }
 
 // nextRead is like ReadRemaining, but uses Bodies while it can.
@@ -97,12 +94,7 @@ func (c *Capture) nextRead(id, seq uint64) (_ *segment.UncachedRead, last uint64
 		return c.ReadRemaining(id, seq)
 	}
 	c.Bodies.ReleaseBefore(id, seq)
-	read, _, found := c.Bodies.UncachedRead(id, seq)
-	if found && read.Queue() != id {
-		read.Release()
-		return nil, 0
-	}
-	return read, math.MaxUint64
+	return c.Bodies.UncachedRead(id, seq), math.MaxUint64
 }
 
 func (c *Capture) reportDamage(err error) error {

@@ -31,11 +31,7 @@ var errPauseLost = errors.New("the primary's groups could not be captured togeth
 // Cursor marks a moment in one replica of a group. With a cursor of another replica, all queues count as changed.
 type Cursor struct{ Token, Generation uint64 }
 
-func (c Cursor) appendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendUint(dst, c.Token), c.Generation)
-}
-
-func readCursor(p *fields.Reader) Cursor { return Cursor{Token: p.Uint(), Generation: p.Uint()} }
+func (c *Cursor) layout(codec *fields.Codec) { codec.Uint(&c.Token, &c.Generation) }
 
 // cut describes the state of a primary at one instant.
 type cut struct {
@@ -49,20 +45,12 @@ type cut struct {
 type groupCut struct {
 	ID      mq.GroupID
 	Cursor  Cursor
-	Changed bool       `json:",omitempty"`
-	Capture captureRef `json:",omitzero"`
-	Bytes   int64      `json:",omitempty"` // of all its messages, just before the cut
+	Changed bool            `json:",omitempty"`
+	Capture peer.CaptureRef `json:",omitzero"`
+	Bytes   int64           `json:",omitempty"` // of all its messages, just before the cut
 
 	viewIndex uint64
 }
-
-// captureRef names a capture in a Server.
-type captureRef struct {
-	Node   mq.NodeID
-	Number uint64
-}
-
-func (c captureRef) request(call byte) []byte { return fields.AppendUint([]byte{call}, c.Number) }
 
 // cutter makes the cuts that this node is asked for, one at a time.
 type cutter struct {
@@ -138,9 +126,8 @@ func (c *cutter) exchangeView(index uint64, v *meta.View) (base *meta.View) {
 }
 
 func (c *cutter) probe(ctx context.Context, g *groupCut) error {
-	b, err := c.peers.CallLeader(ctx, peer.CallStandby, g.ID, g.Cursor.appendTo([]byte{callProbe}))
-	p := fields.Read(b)
-	g.Changed, g.Bytes = p.Bool(), p.Int()
+	r, err := probeCall.Send(ctx, c.peers.ToLeader(peer.In(g.ID)), g.Cursor)
+	g.Changed, g.Bytes = r.changed, r.bytes
 	return err
 }
 
@@ -164,11 +151,9 @@ func (c *cutter) pauseAll(ctx context.Context, standby string, groups []*groupCu
 	ctx, cancel := context.WithTimeout(ctx, c.pauseTimeout)
 	defer cancel()
 	err := inParallel(ctx, groups, func(_ context.Context, g *groupCut) error { // each pause must be known, to be ended
-		call := fields.AppendUint(g.Cursor.appendTo([]byte{callCapture}), uint64(c.pauseTimeout.Milliseconds()))
-		b, err := c.peers.CallLeader(ctx, peer.CallStandby, g.ID, fields.AppendString(call, standby))
-		p := fields.Read(b)
-		g.Capture = captureRef{Node: mq.NodeID(p.Text()), Number: p.Uint()}
-		g.Cursor, g.Changed, g.viewIndex = readCursor(&p), p.Bool(), p.Uint()
+		query := captureQuery{since: g.Cursor, pauseMs: c.pauseTimeout.Milliseconds(), standby: standby}
+		r, err := captureCall.Send(ctx, c.peers.ToLeader(peer.In(g.ID)), query)
+		g.Capture, g.Cursor, g.Changed, g.viewIndex = r.CaptureRef, r.cursor, r.changed, r.viewIndex
 		return err
 	})
 	if err == nil {
@@ -183,12 +168,10 @@ func (c *cutter) pauseAll(ctx context.Context, standby string, groups []*groupCu
 // awaitMetadata waits for all metadata that a group may have acted on. A lease on the View is not enough,
 // because groups act on changes that are not acknowledged yet.
 func (c *cutter) awaitMetadata(ctx context.Context, groups []*groupCut) error {
-	b, err := c.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, nil)
+	index, err := metadata.CallReadIndex.Send(ctx, c.peers.ToMetadata(), struct{}{})
 	if err != nil {
 		return err
 	}
-	p := fields.Read(b)
-	index := p.Uint()
 	for _, g := range groups {
 		index = max(index, g.viewIndex)
 	}
@@ -202,7 +185,7 @@ func (c *cutter) resumeAll(ctx context.Context, groups []*groupCut) (intact bool
 		if g.Capture.Number == 0 {
 			return errPauseLost
 		}
-		_, err := c.peers.Call(ctx, g.Capture.Node, peer.CallStandby, g.Capture.request(callResume))
+		_, err := resumeCall.Send(ctx, c.peers.ToNode(g.Capture.Node), g.Capture.Number)
 		return err
 	}) == nil
 }

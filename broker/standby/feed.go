@@ -3,6 +3,7 @@ package standby
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -103,19 +104,22 @@ func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body 
 }
 
 func (s *Service) beginRead(ctx context.Context, q *request) (bytes int64, _ error) {
-	call := q.Capture.request(callImages)
-	if q.Op == opMessages {
-		call = append(q.Capture.request(callMessages), q.Wants...)
+	to := s.Peers.ToNode(q.Capture.Node)
+	if q.Op == opImages {
+		return imagesCall.Send(ctx, to, q.Capture.Number)
 	}
-	b, err := s.Peers.Call(ctx, q.Capture.Node, peer.CallStandby, call)
-	p := fields.Read(b)
-	return p.Int(), err
+
+	query := messagesQuery{capture: q.Capture.Number}
+	if err := fields.Decode(q.Wants, func(c *fields.Codec) { wantsLayout(&query.wants, c) }); err != nil {
+		return 0, fmt.Errorf("the wanted messages: %w", err)
+	}
+	return messagesCall.Send(ctx, to, query)
 }
 
 // writePages passes on one page at a time, up to the empty one. A slow reader therefore takes no more memory.
-func (s *Service) writePages(ctx context.Context, c captureRef, w io.Writer) error {
+func (s *Service) writePages(ctx context.Context, c peer.CaptureRef, w io.Writer) error {
 	for offset := uint64(0); ; {
-		page, err := s.Peers.Call(ctx, c.Node, peer.CallStandby, fields.AppendUint(c.request(callPage), offset))
+		page, err := pageCall.Send(ctx, s.Peers.ToNode(c.Node), pageQuery{capture: c.Number, offset: offset})
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -196,7 +195,7 @@ func (s *Service) drainNodes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	_ = inParallel(ctx, append(s.Peers.Peers(), s.Peers.Self()), func(ctx context.Context, node mq.NodeID) error {
-		if _, err := s.Peers.Call(ctx, node, peer.CallStandby, []byte{callDrain}); err != nil {
+		if _, err := drainCall.Send(ctx, s.Peers.ToNode(node), struct{}{}); err != nil {
 			s.Log.Warn("a node has not closed its clients in time; their last acknowledgements may be lost", "peer", node, "err", err)
 		}
 		return nil

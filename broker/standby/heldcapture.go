@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"warren/broker/peer"
 	"warren/fsm/queue"
 )
 
@@ -12,41 +13,47 @@ import (
 type heldCapture struct {
 	*Capture
 	readerKey
-	isEmpty                          bool
-	idleTimer, unloadTimer, pinTimer *time.Timer
+	isEmpty               bool
+	unloadTimer, pinTimer *time.Timer
 
 	// Server.mu guards these fields.
 	reader      *reader
 	usedAt      time.Time
 	pinnedBytes int64
 
-	turn     chan struct{}  // a lock for the Capture and the fields below; held during disk I/O
-	base     queue.Baseline // what the standby has
-	released bool
-	reading  byte // callImages or callMessages; 0 before the first read
-	next     func() ([]byte, error, bool)
-	stop     func()
-	offset   uint64 // of pending in the current read
-	pending  []byte
+	peer.CaptureLock                // guards the Capture and the fields below
+	base             queue.Baseline // what the standby has
+	released         bool
+	reading          readStage
+	next             func() ([]byte, error, bool)
+	stop             func()
+	offset           uint64 // of pending in the current read
+	pending          []byte
 }
 
-func (h *heldCapture) lock()   { h.turn <- struct{}{} }
-func (h *heldCapture) unlock() { <-h.turn }
+// readStage is what a standby reads of a capture.
+type readStage uint8
+
+const (
+	readsNothing readStage = iota
+	readsImages
+	readsMessages
+)
 
 // beginReadLocked begins to read the images or, after them, the messages. Each can be read once.
-func (h *heldCapture) beginReadLocked(call byte) error {
-	if h.released || h.isEmpty || call <= h.reading {
+func (h *heldCapture) beginReadLocked(stage readStage) error {
+	if h.released || h.isEmpty || stage <= h.reading {
 		return errCaptureGone
 	}
-	h.reading, h.offset, h.pending = call, 0, nil
+	h.reading, h.offset, h.pending = stage, 0, nil
 	return nil
 }
 
 // beginImages returns the size of the images that the standby will decode, and its baseline if it commits them.
 func (h *heldCapture) beginImages() (bytes int, next queue.Baseline, _ error) {
-	h.lock()
-	defer h.unlock()
-	if err := h.beginReadLocked(callImages); err != nil {
+	h.Lock()
+	defer h.Unlock()
+	if err := h.beginReadLocked(readsImages); err != nil {
 		return 0, next, err
 	}
 	h.pending, next, bytes = h.Images.EncodeChanges(h.base)
@@ -56,9 +63,9 @@ func (h *heldCapture) beginImages() (bytes int, next queue.Baseline, _ error) {
 
 // beginMessages returns the estimated size of the wanted messages.
 func (h *heldCapture) beginMessages(ctx context.Context, wants []queue.Want) (bytes int64, _ error) {
-	h.lock()
-	defer h.unlock()
-	if err := h.beginReadLocked(callMessages); err != nil {
+	h.Lock()
+	defer h.Unlock()
+	if err := h.beginReadLocked(readsMessages); err != nil {
 		return 0, err
 	}
 	pieces, bytes, err := h.messages(ctx, wants)
@@ -70,8 +77,8 @@ func (h *heldCapture) beginMessages(ctx context.Context, wants []queue.Want) (by
 
 // readPage returns the next bytes of the read, which begin at offset. finished is set after the last message.
 func (h *heldCapture) readPage(offset uint64, size int) (page []byte, finished bool, _ error) {
-	h.lock()
-	defer h.unlock()
+	h.Lock()
+	defer h.Unlock()
 	if h.released || offset != h.offset {
 		return nil, false, errCaptureGone
 	}
@@ -96,25 +103,24 @@ func (h *heldCapture) readPage(offset uint64, size int) (page []byte, finished b
 		h.pending = nil // frees the images
 	}
 	h.offset += uint64(len(page))
-	return page, len(page) == 0 && h.reading == callMessages, nil
+	return page, len(page) == 0 && h.reading == readsMessages, nil
 }
 
 // unload frees the memory of bodies that only the capture may still hold.
 func (h *heldCapture) unload() {
-	h.lock()
-	defer h.unlock()
+	h.Lock()
+	defer h.Unlock()
 	if !h.released && h.Bodies != nil && h.Bodies.InMemory() > pageBytes {
 		_ = h.reportDamage(h.Bodies.Unload()) // after an error, they stay in memory
 	}
 }
 
 func (h *heldCapture) release() {
-	h.idleTimer.Stop()
 	h.unloadTimer.Stop()
 	h.pinTimer.Stop()
 	h.Resume()
-	h.lock()
-	defer h.unlock()
+	h.Lock()
+	defer h.Unlock()
 	h.released = true
 	if h.stop != nil {
 		h.stop()

@@ -25,7 +25,7 @@ func (s *Server) checkPins(held *heldCapture) {
 	s.mu.Lock()
 	held.pinnedBytes = pinned
 	total, isHeld := int64(0), false
-	for _, other := range s.captures {
+	for _, other := range s.captures.All() {
 		isHeld = isHeld || other == held
 		if other.standby == held.standby {
 			total += other.pinnedBytes
@@ -47,8 +47,8 @@ func (s *Server) checkPins(held *heldCapture) {
 
 // measurePins returns the size of the files that the capture keeps, and that its group no longer needs.
 func (h *heldCapture) measurePins() int64 {
-	h.lock()
-	defer h.unlock()
+	h.Lock()
+	defer h.Unlock()
 	switch {
 	case h.detached || h.isEmpty:
 		return 0
@@ -59,7 +59,7 @@ func (h *heldCapture) measurePins() int64 {
 }
 
 func (h *heldCapture) detach() {
-	h.lock()
-	defer h.unlock()
+	h.Lock()
+	defer h.Unlock()
 	h.releaseFiles()
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"warren/broker/peer"
 	"warren/internal/tuning"
 	"warren/storage/segment"
 	"warren/storage/vfs"
@@ -42,9 +43,12 @@ func TestCaptureThatPinsTooMuchIsDetached(t *testing.T) {
 	s := NewServer(nil, nil, tuning.Limits{StandbySlackBytes: 1})
 	c := &Capture{Bodies: viewOfRemovedMessage(t)}
 	defer c.releaseFiles()
-	s.captures[1] = &heldCapture{Capture: c, reader: &reader{}, turn: make(chan struct{}, 1)}
+	held := &heldCapture{Capture: c, reader: &reader{}, CaptureLock: peer.NewCaptureLock()}
+	s.captures = peer.NewCaptures(idleTimeout, func(*heldCapture) {})
+	defer s.captures.Close()
+	s.captures.Add(held)
 
-	s.checkPins(s.captures[1])
+	s.checkPins(held)
 	if !c.detached {
 		t.Error("the capture still pins its files")
 	}

@@ -5,10 +5,9 @@ import (
 	"io"
 	"time"
 
+	"warren/broker/peer"
 	"warren/fsm/lineage"
 	"warren/fsm/meta"
-	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -50,7 +49,7 @@ type request struct {
 	Index     uint64                `json:",omitempty"` // opCut: that of the last cut, or 0
 	Position  lineage.Position      `json:",omitzero"`  // opCut: that of the definitions that the sender has
 	Cursors   map[mq.GroupID]Cursor `json:",omitempty"` // opCut
-	Capture   captureRef            `json:",omitzero"`  // opImages and opMessages
+	Capture   peer.CaptureRef       `json:",omitzero"`  // opImages and opMessages
 	Wants     []byte                `json:",omitempty"` // opMessages
 	URLs      []string              `json:",omitempty"` // opAccept
 	AllowHTTP bool                  `json:",omitempty"` // opAccept: the sender follows over plain HTTP
@@ -113,21 +112,6 @@ func (p *peerSite) checkFollower(history string, level int) error {
 		return refuse("%v", errOtherHistory)
 	}
 	return nil
-}
-
-// AppendWants encodes the messages that a group lacks.
-func AppendWants(dst []byte, wants []queue.Want) []byte {
-	for _, w := range wants {
-		dst = fields.AppendUint(fields.AppendUint(dst, uint64(w.Queue)), w.From)
-	}
-	return dst
-}
-
-func readWants(p *fields.Reader) (wants []queue.Want) {
-	for p.More() {
-		wants = append(wants, queue.Want{Queue: mq.QueueID(p.Uint()), From: p.Uint()})
-	}
-	return wants
 }
 
 func writeFrame(w io.Writer, b []byte) error {

@@ -3,14 +3,11 @@ package standby
 import (
 	"context"
 	"errors"
-	"maps"
-	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
 	"warren/broker/peer"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -26,18 +23,6 @@ const (
 	// displaceAfter replaces idleTimeout if another standby needs the capture's place.
 	displaceAfter = 30 * time.Second
 	pageBytes     = peer.LendAbove
-)
-
-// The requests of a peer.CallStandby. The first two go to a leader, and the next four name a capture.
-const (
-	callProbe    = iota // cursor; the response is: bool changed | size of the messages
-	callCapture         // cursor | pause in ms | standby; the response is: node | number | cursor | bool changed | View index
-	callResume          // fails unless the pause has lasted
-	callImages          // begins a read; the response is its estimated size
-	callMessages        // wants; like callImages, and the end of the read releases the capture
-	callPage            // offset; an empty response ends the read
-	callDrain           // responds when the node's clients have ended
-	callSize            // goes to a leader; the response is the size of the messages
 )
 
 var errCaptureGone = errors.New("the primary has discarded the round, because a node restarted or the standby was too slow")
@@ -61,90 +46,101 @@ type Server struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 
-	mu       sync.Mutex
-	captures map[uint64]*heldCapture
-	readers  map[readerKey]*reader
+	captures *peer.Captures[*heldCapture]
+
+	mu      sync.Mutex
+	readers map[readerKey]*reader
 }
 
 // NewServer returns a Server without captures. group returns this node's replica, or nil.
 func NewServer(group func(mq.GroupID) Group, drain func(context.Context) error, l tuning.Limits) *Server {
-	s := &Server{group: group, drain: drain, limits: l, readers: map[readerKey]*reader{}, captures: map[uint64]*heldCapture{}}
+	s := &Server{group: group, drain: drain, limits: l, readers: map[readerKey]*reader{}}
+	s.captures = peer.NewCaptures(idleTimeout, (*heldCapture).release)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Serve handles a peer.CallStandby for group g.
-func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
-	switch call, group := p.Byte(), s.group(g); {
-	case call == callDrain:
-		go s.respond(req, func(ctx context.Context) ([]byte, error) { return nil, s.drain(ctx) })
-	case call > callCapture && call != callSize:
-		s.serveHeld(req, call, p)
-	case group == nil:
-		req.NotLeader()
-	case call == callCapture:
-		s.serveCapture(req, g, group, p)
-	case call == callSize:
-		req.OK(fields.AppendInt(nil, group.BodyBytes()))
-	default:
-		since := readCursor(p)
-		if changed, leads := group.HasChanges(since); leads {
-			s.keepReader(g, since)
-			req.OK(fields.AppendInt(fields.AppendBool(nil, changed), group.BodyBytes()))
+// Register adds the handlers of the requests in calls.go, apart from CallMirror.
+func (s *Server) Register(t *peer.Handlers) {
+	t.Add(probeCall, s.withGroup(s.serveProbe))
+	t.Add(captureCall, s.withGroup(s.serveCapture))
+	t.Add(sizeCall, s.withGroup(func(req peer.Request, g Group, _ struct{}) { req.OK(sizeCall, g.BodyBytes()) }))
+	t.Add(resumeCall, s.serveResume)
+
+	s.addBlocking(t, imagesCall, s.beginImages)
+	s.addBlocking(t, messagesCall, s.beginMessages)
+	s.addBlocking(t, pageCall, s.readPage)
+	s.addBlocking(t, drainCall, func(ctx context.Context, _ struct{}) (struct{}, error) { return struct{}{}, s.drain(ctx) })
+}
+
+func (s *Server) withGroup[Q any](serve func(peer.Request, Group, Q)) func(peer.Request, Q) {
+	return func(req peer.Request, query Q) {
+		if group := s.group(req.Group); group != nil {
+			serve(req, group, query)
 		} else {
 			req.NotLeader()
 		}
 	}
 }
 
-// respond sends the result of work that may block.
-func (s *Server) respond(req peer.Request, work func(context.Context) ([]byte, error)) {
-	ctx, cancel := context.WithTimeout(s.ctx, serveTimeout)
-	defer cancel()
-	if response, err := work(ctx); err != nil {
-		req.Fail(err)
-	} else {
-		req.OK(response)
-	}
+// addBlocking adds a handler that runs on a goroutine of its own.
+func (s *Server) addBlocking[Q, R any](t *peer.Handlers, call remote.Call[Q, R], work func(context.Context, Q) (R, error)) {
+	t.Add(call, func(req peer.Request, query Q) {
+		go func() {
+			ctx, cancel := context.WithTimeout(s.ctx, serveTimeout)
+			defer cancel()
+			response, err := work(ctx, query)
+			req.Respond(call, response, err)
+		}()
+	})
 }
 
-func (s *Server) serveCapture(req peer.Request, g mq.GroupID, group Group, p *fields.Reader) {
-	since, pauseMs, standby := readCursor(p), p.UpTo(uint64(pauseTimeoutMax.Milliseconds())), p.Text()
+func (s *Server) serveProbe(req peer.Request, group Group, since Cursor) {
+	changed, leads := group.HasChanges(since)
+	if !leads {
+		req.NotLeader()
+		return
+	}
+	s.keepReader(req.Group, since)
+	req.OK(probeCall, probed{changed: changed, bytes: group.BodyBytes()})
+}
+
+func (s *Server) serveCapture(req peer.Request, group Group, q captureQuery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.releaseEarlierLocked(g, standby) >= standbysMax {
+	if s.releaseEarlierLocked(req.Group, q.standby) >= standbysMax {
 		req.Fail(refuse("the primary already has %d standbys", standbysMax))
 		return
 	}
+
 	var c *Capture
 	if s.ctx.Err() == nil {
-		c = group.CaptureChanges(since, time.Duration(pauseMs)*time.Millisecond)
+		c = group.CaptureChanges(q.since, time.Duration(q.pauseMs)*time.Millisecond)
 	}
 	if c == nil {
 		req.NotLeader()
 		return
 	}
-	number := rand.Uint64() | 1
-	held := &heldCapture{Capture: c, readerKey: readerKey{g, standby}, isEmpty: c.Images == nil, usedAt: time.Now(), turn: make(chan struct{}, 1)}
+
+	held := &heldCapture{Capture: c, readerKey: readerKey{req.Group, q.standby}, isEmpty: c.Images == nil, usedAt: time.Now(), CaptureLock: peer.NewCaptureLock()}
 	held.reader = s.ensureReaderLocked(held.readerKey)
-	held.reader.advance(since)
+	held.reader.advance(q.since)
 	held.base = held.reader.committed.images
 	held.pinTimer = time.AfterFunc(pinCheckInterval, func() { s.checkPins(held) })
-	held.idleTimer = time.AfterFunc(idleTimeout, func() { s.release(number) })
 	held.unloadTimer = time.AfterFunc(unloadAfter, held.unload)
-	s.captures[number] = held
-	response := fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)
-	req.OK(fields.AppendUint(fields.AppendBool(c.Cursor.appendTo(response), !held.isEmpty), c.ViewIndex))
+
+	ref := peer.CaptureRef{Node: req.Lane.Self(), Number: s.captures.Add(held)}
+	req.OK(captureCall, captured{CaptureRef: ref, cursor: c.Cursor, changed: !held.isEmpty, viewIndex: c.ViewIndex})
 }
 
 // releaseEarlierLocked releases a standby's capture of a group, and returns how many other standbys have one.
 func (s *Server) releaseEarlierLocked(g mq.GroupID, standby string) (others int) {
 	var unused uint64
-	for number, held := range s.captures {
+	for number, held := range s.captures.All() {
 		switch {
 		case held.group != g:
 		case held.standby == standby:
-			go s.release(number) // may wait for a read
+			go s.captures.Release(number) // may wait for a read
 		default:
 			others++
 			if time.Since(held.usedAt) >= displaceAfter {
@@ -153,85 +149,82 @@ func (s *Server) releaseEarlierLocked(g mq.GroupID, standby string) (others int)
 		}
 	}
 	if others >= standbysMax && unused != 0 {
-		go s.release(unused)
+		go s.captures.Release(unused)
 		others--
 	}
 	return others
 }
 
-func (s *Server) serveHeld(req peer.Request, call byte, p *fields.Reader) {
-	number := p.Uint()
-	s.mu.Lock()
-	held := s.captures[number]
-	if held != nil {
-		held.usedAt = time.Now()
-		held.idleTimer.Reset(idleTimeout)
-		s.ensureReaderLocked(held.readerKey).expiry.Reset(idleTimeout)
+// use returns a capture, and keeps it and its reader from expiring.
+func (s *Server) use(number uint64) (*heldCapture, error) {
+	held, ok := s.captures.Renew(number)
+	if !ok {
+		return nil, errCaptureGone
 	}
-	s.mu.Unlock()
-	switch {
-	case held == nil:
-		req.Fail(errCaptureGone)
-	case call == callResume:
-		if held.Resume() {
-			req.OK(nil)
-		} else {
-			req.Fail(errPauseLost)
-		}
-		if held.isEmpty {
-			s.release(number)
-		}
-	case call == callPage:
-		offset := p.Uint()
-		go s.respond(req, func(context.Context) ([]byte, error) {
-			page, finished, err := held.readPage(offset, tuning.Lower(s.limits.BackupPageBytes, pageBytes))
-			if finished {
-				s.release(number)
-			}
-			return page, err
-		})
-	case call == callImages:
-		go s.respond(req, func(context.Context) ([]byte, error) { return s.beginImages(held) })
-	default:
-		wants := readWants(p)
-		go s.respond(req, func(ctx context.Context) ([]byte, error) {
-			bytes, err := held.beginMessages(ctx, wants)
-			return fields.AppendInt(nil, bytes), err
-		})
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	held.usedAt = time.Now()
+	s.ensureReaderLocked(held.readerKey).expiry.Reset(idleTimeout)
+	return held, nil
+}
+
+func (s *Server) serveResume(req peer.Request, number uint64) {
+	held, err := s.use(number)
+	if err == nil && !held.Resume() {
+		err = errPauseLost
+	}
+	req.Respond(resumeCall, struct{}{}, err)
+
+	if held != nil && held.isEmpty {
+		s.captures.Release(number)
 	}
 }
 
-func (s *Server) beginImages(held *heldCapture) ([]byte, error) {
+func (s *Server) beginImages(_ context.Context, number uint64) (int64, error) {
+	held, err := s.use(number)
+	if err != nil {
+		return 0, err
+	}
 	bytes, next, err := held.beginImages()
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	held.reader.sent = baseline{held.Cursor, next}
-	return fields.AppendInt(nil, int64(bytes)), nil
+	return int64(bytes), nil
 }
 
-func (s *Server) release(number uint64) {
-	s.mu.Lock()
-	held := s.captures[number]
-	delete(s.captures, number)
-	s.mu.Unlock()
-	if held != nil {
-		held.release()
+func (s *Server) beginMessages(ctx context.Context, q messagesQuery) (int64, error) {
+	held, err := s.use(q.capture)
+	if err != nil {
+		return 0, err
 	}
+	return held.beginMessages(ctx, q.wants)
+}
+
+func (s *Server) readPage(_ context.Context, q pageQuery) ([]byte, error) {
+	held, err := s.use(q.capture)
+	if err != nil {
+		return nil, err
+	}
+
+	page, finished, err := held.readPage(q.offset, tuning.Lower(s.limits.BackupPageBytes, pageBytes))
+	if finished {
+		s.captures.Release(q.capture)
+	}
+	return page, err
 }
 
 // Close releases all captures.
 func (s *Server) Close() {
 	s.cancel()
 	s.mu.Lock()
-	numbers := slices.Collect(maps.Keys(s.captures))
 	for key := range s.readers {
 		s.forgetReaderLocked(key)
 	}
 	s.mu.Unlock()
-	for _, number := range numbers {
-		s.release(number)
-	}
+	s.captures.Close()
 }

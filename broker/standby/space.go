@@ -13,7 +13,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -93,9 +92,8 @@ func (r *round) measureHeldBytes(ctx context.Context) error {
 	defer cancel()
 	var sum atomic.Int64
 	err := inParallel(ctx, r.prepared, func(ctx context.Context, g mq.GroupID) error {
-		b, err := r.Peers.CallLeader(ctx, peer.CallStandby, g, []byte{callSize})
-		p := fields.Read(b)
-		sum.Add(p.Int())
+		bytes, err := sizeCall.Send(ctx, r.Peers.ToLeader(peer.In(g)), struct{}{})
+		sum.Add(bytes)
 		return err
 	})
 	if err == nil {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"time"
 
-	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/internal/tuning"
@@ -25,8 +24,8 @@ type transfer struct {
 	*round
 	group   *groupCut
 	pieces  uint64
-	wants   []byte // encoded; what the group still lacks
-	refused bool   // the group has not accepted a piece
+	wants   []queue.Want // encoded; what the group still lacks
+	refused bool         // the group has not accepted a piece
 }
 
 func (t *transfer) copyImages(ctx context.Context) error {
@@ -47,7 +46,8 @@ func (t *transfer) copyMessages(ctx context.Context) error {
 	if len(t.wants) == 0 {
 		return nil
 	}
-	in, err := t.open(ctx, t.url, request{Op: opMessages, Capture: t.group.Capture, Wants: t.wants})
+	wants := fields.Encode(nil, func(c *fields.Codec) { wantsLayout(&t.wants, c) })
+	in, err := t.open(ctx, t.url, request{Op: opMessages, Capture: t.group.Capture, Wants: wants})
 	if err != nil {
 		return err
 	}
@@ -97,11 +97,10 @@ func (t *transfer) appendPiece(ctx context.Context, piece []byte, isLast bool) (
 func (s *Service) pieceBytes() int { return tuning.Lower(s.Limits.BackupPageBytes, pieceBytesMax) }
 
 // step commits a step in a group of this cluster.
-func (s *Service) step(ctx context.Context, g mq.GroupID, x *queue.MirrorStep, listsWants bool) (wants []byte, _ error) {
+func (s *Service) step(ctx context.Context, g mq.GroupID, x *queue.MirrorStep, listsWants bool) ([]queue.Want, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	const noQueue = 0
-	return s.Peers.CallLeader(ctx, peer.CallMirror, g, x.AppendTo(fields.AppendBool([]byte{noQueue}, listsWants)))
+	return CallMirror.Send(ctx, s.Peers.ToShard(g), Mirror{ListsWants: listsWants, Step: *x})
 }
 
 func (s *Service) stepAll(ctx context.Context, groups []mq.GroupID, x queue.MirrorStep) error {

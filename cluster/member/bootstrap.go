@@ -3,7 +3,6 @@ package member
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -14,8 +13,8 @@ import (
 	"warren/cluster/await"
 	"warren/cluster/identity"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
 	"warren/internal/fields"
+	"warren/internal/remote"
 )
 
 // A bootstrap is a two-phase commit.
@@ -35,6 +34,13 @@ const (
 	prepareTimeout = 5 * time.Second
 	// InitialMembersMax limits the nodes that bootstrap a cluster together.
 	InitialMembersMax = 256
+)
+
+// The requests of a bootstrap.
+var (
+	prepareCall = remote.New(rpc.KindPrepare, attemptLayout, fields.Nothing)
+	commitCall  = remote.New(rpc.KindCommit, attemptLayout, fields.Nothing)
+	statusCall  = remote.New(rpc.KindStatus, attemptLayout, fields.Uint[attemptStatus])
 )
 
 // beginAttempt makes this node the coordinator of a new attempt, and durably prepares the attempt on this
@@ -61,10 +67,9 @@ func newClusterID(members []string) string {
 
 // coordinateAttempt commits or abandons this node's attempt.
 func (f *Bootstrapper) coordinateAttempt(ctx context.Context, p *identity.BootstrapAttempt) {
-	req := encodeAttempt(p)
 	f.Gossip.announceSoon()
 	for deadline := time.Now().Add(prepareTimeout); ; {
-		refusedErr, unreachableErr := f.prepareAll(ctx, p, req)
+		refusedErr, unreachableErr := f.prepareAll(ctx, p)
 		if refusedErr == nil && unreachableErr == nil {
 			break
 		}
@@ -84,7 +89,7 @@ func (f *Bootstrapper) coordinateAttempt(ctx context.Context, p *identity.Bootst
 	}
 	for _, id := range p.InitialMembers[1:] { // only an optimization, since the participants also poll
 		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
-		if _, err := f.call(cctx, id, rpc.KindCommit, req); err != nil {
+		if _, err := commitCall.Send(cctx, rpc.To(f.caller, id), *p); err != nil {
 			f.log.Debug("failed to notify an initial node of the bootstrap", "peer", id, "err", err)
 		}
 		cancel()
@@ -93,13 +98,12 @@ func (f *Bootstrapper) coordinateAttempt(ctx context.Context, p *identity.Bootst
 
 // prepareAll asks every other initial member to prepare the attempt. A refusal ends the attempt, while an
 // unreachable node may be retried.
-func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refusedErr, unreachableErr error) {
+func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt) (refusedErr, unreachableErr error) {
 	for _, id := range p.InitialMembers[1:] {
 		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
-		_, err := f.call(cctx, id, rpc.KindPrepare, req)
+		_, err := prepareCall.Send(cctx, rpc.To(f.caller, id), *p)
 		cancel()
-		var remote *rpc.RemoteError
-		if errors.As(err, &remote) {
+		if _, isRefusal := errors.AsType[*rpc.RemoteError](err); isRefusal {
 			return fmt.Errorf("node %s: %w", id, err), nil
 		}
 		if err != nil {
@@ -140,61 +144,54 @@ func (f *Bootstrapper) pollAttempt(ctx context.Context, p *identity.BootstrapAtt
 			continue
 		}
 		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
-		b, err := f.call(cctx, id, rpc.KindStatus, encodeAttempt(p))
+		status, err := statusCall.Send(cctx, rpc.To(f.caller, id), *p)
 		cancel()
-		if err != nil || len(b) != 1 {
+		if err != nil {
 			continue
 		}
 		switch {
-		case b[0] == statusCommitted:
+		case status == statusCommitted:
 			f.endAttempt(p, true)
 			return
-		case b[0] == statusAborted && i == 0:
+		case status == statusAborted && i == 0:
 			f.endAttempt(p, false)
 			return
 		}
 	}
 }
 
-// Responses to KindStatus.
+type attemptStatus uint8
+
 const (
-	statusAborted = iota
+	statusAborted attemptStatus = iota
 	statusPrepared
 	statusCommitted
 )
 
-func (f *Bootstrapper) onStatus(_ context.Context, _ string, req []byte) ([]byte, error) {
-	p, err := decodeAttempt(req)
-	if err != nil {
-		return nil, err
-	}
+func (f *Bootstrapper) onStatus(_ context.Context, _ string, p identity.BootstrapAttempt) (attemptStatus, error) {
 	self := f.id.Get()
 	switch {
 	case self.ClusterID == p.ClusterID:
-		return []byte{statusCommitted}, nil
+		return statusCommitted, nil
 	case self.Prepared != nil && self.Prepared.ClusterID == p.ClusterID:
-		return []byte{statusPrepared}, nil
+		return statusPrepared, nil
 	}
-	return []byte{statusAborted}, nil
+	return statusAborted, nil
 }
 
-func (f *Bootstrapper) onPrepare(_ context.Context, from string, req []byte) ([]byte, error) {
-	p, err := decodeAttempt(req)
-	if err != nil {
-		return nil, err
-	}
+func (f *Bootstrapper) onPrepare(_ context.Context, from string, p identity.BootstrapAttempt) (done struct{}, _ error) {
 	self := f.id.Get()
 	members, _ := f.Gossip.Members()
 	switch {
 	case p.InitialMembers[0] != from || !slices.Contains(p.InitialMembers, self.ID):
-		return nil, errors.New("this node is not part of the bootstrap attempt")
+		return done, errors.New("this node is not part of the bootstrap attempt")
 	case f.expectedNodes != len(p.InitialMembers):
-		return nil, fmt.Errorf("this node expects %d initial nodes, not %d", f.expectedNodes, len(p.InitialMembers))
+		return done, fmt.Errorf("this node expects %d initial nodes, not %d", f.expectedNodes, len(p.InitialMembers))
 	case self.ClusterID == "" && f.anyInCluster(members):
-		return nil, errors.New("this node has found an existing cluster")
+		return done, errors.New("this node has found an existing cluster")
 	}
 	var refusedErr error
-	err = f.id.Update(func(n *identity.File) bool {
+	err := f.id.Update(func(n *identity.File) bool {
 		switch {
 		case n.ClusterID == p.ClusterID:
 		case n.ClusterID != "":
@@ -202,48 +199,31 @@ func (f *Bootstrapper) onPrepare(_ context.Context, from string, req []byte) ([]
 		case n.Prepared != nil && n.Prepared.ClusterID != p.ClusterID:
 			refusedErr = errors.New("this node is part of another bootstrap attempt")
 		case n.Prepared == nil:
-			n.Prepared = p
+			n.Prepared = &p
 			return true
 		}
 		return false
 	})
-	return nil, errors.Join(err, refusedErr)
+	return done, errors.Join(err, refusedErr)
 }
 
-func (f *Bootstrapper) onCommit(_ context.Context, from string, req []byte) ([]byte, error) {
-	p, err := decodeAttempt(req)
-	if err != nil {
-		return nil, err
-	}
+func (f *Bootstrapper) onCommit(_ context.Context, from string, p identity.BootstrapAttempt) (done struct{}, _ error) {
 	if p.InitialMembers[0] != from {
-		return nil, errors.New("only the coordinator commits")
+		return done, errors.New("only the coordinator commits")
 	}
-	f.endAttempt(p, true)
-	return nil, nil
+	f.endAttempt(&p, true)
+	return done, nil
 }
 
-func encodeAttempt(p *identity.BootstrapAttempt) []byte {
-	dst := fields.AppendString(nil, p.ClusterID)
-	dst = binary.AppendUvarint(dst, uint64(len(p.InitialMembers)))
+func attemptLayout(p *identity.BootstrapAttempt, c *fields.Codec) {
+	c.Text(&p.ClusterID)
+	c.Texts(&p.InitialMembers)
+	c.Require(identity.ValidID(p.ClusterID))
+	c.Require(len(p.InitialMembers) > 0 && len(p.InitialMembers) <= InitialMembersMax)
+
+	previous := ""
 	for _, id := range p.InitialMembers {
-		dst = fields.AppendString(dst, id)
+		c.Require(identity.ValidID(id) && id > previous)
+		previous = id
 	}
-	return dst
-}
-
-func decodeAttempt(b []byte) (*identity.BootstrapAttempt, error) {
-	d := wire.Decode(b)
-	p := &identity.BootstrapAttempt{ClusterID: d.Text()}
-	n := d.Uint()
-	if n == 0 || n > InitialMembersMax {
-		return nil, errors.New("malformed list of initial members")
-	}
-	for range n {
-		p.InitialMembers = append(p.InitialMembers, d.Text())
-	}
-	sorted := slices.IsSorted(p.InitialMembers) && len(slices.Compact(slices.Clone(p.InitialMembers))) == int(n)
-	if d.End() != nil || !identity.ValidID(p.ClusterID) || !sorted || slices.ContainsFunc(p.InitialMembers, func(s string) bool { return !identity.ValidID(s) }) {
-		return nil, errors.New("malformed list of initial members")
-	}
-	return p, nil
 }

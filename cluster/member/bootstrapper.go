@@ -44,7 +44,7 @@ type Bootstrapper struct {
 	log           *slog.Logger
 	expectedNodes int
 	joinList      []string
-	call          func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
+	caller        rpc.Caller
 
 	lastWait atomic.Value // the result of Waiting
 
@@ -62,16 +62,16 @@ type Bootstrapper struct {
 
 // NewBootstrapper returns a Bootstrapper for a cluster of expect initial members, including this node. The
 // caller must set Gossip and Discovery.
-func NewBootstrapper(id *identity.Identity, expect int, join []string, call func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error), log *slog.Logger) *Bootstrapper {
-	return &Bootstrapper{id: id, log: log, expectedNodes: expect, joinList: join, call: call, Done: make(chan struct{}), Failed: make(chan error, 1)}
+func NewBootstrapper(id *identity.Identity, expect int, join []string, caller rpc.Caller, log *slog.Logger) *Bootstrapper {
+	return &Bootstrapper{id: id, log: log, expectedNodes: expect, joinList: join, caller: caller, Done: make(chan struct{}), Failed: make(chan error, 1)}
 }
 
 // Register installs the handlers for bootstrap and join requests.
 func (f *Bootstrapper) Register(h *rpc.Handlers) {
-	h.On(rpc.KindPrepare, f.onPrepare)
-	h.On(rpc.KindCommit, f.onCommit)
-	h.On(rpc.KindStatus, f.onStatus)
-	h.On(rpc.KindAdmit, f.onAdmit)
+	prepareCall.Handle(h, f.onPrepare)
+	commitCall.Handle(h, f.onCommit)
+	statusCall.Handle(h, f.onStatus)
+	admitCall.Handle(h, f.onAdmit)
 }
 
 // Run runs until the node belongs to a cluster or has failed permanently.

@@ -2,7 +2,6 @@ package member
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -10,8 +9,8 @@ import (
 
 	"warren/cluster/identity"
 	"warren/cluster/rpc"
-	"warren/cluster/wire"
 	"warren/internal/fields"
+	"warren/internal/remote"
 )
 
 // joinTimeout is how long a member may take to decide on a join request.
@@ -63,38 +62,54 @@ func (f *Bootstrapper) tryJoin(ctx context.Context, members []Member) (bool, err
 			continue
 		}
 		asked[id] = true
-		b, err := f.requestJoin(ctx, id)
+		decision, err := f.requestJoin(ctx, id)
 		if err != nil {
 			f.log.Info("join request failed; retrying", "peer", id, "err", err)
 			continue
 		}
-		d := wire.Decode(b)
-		switch d.Byte() {
-		case joinRedirected:
-			if next := d.Text(); identity.ValidID(next) {
-				targets = append([]string{next}, targets...)
-			}
-			continue
-		case joinRefused:
-			return false, fmt.Errorf("cannot join: %s", d.Text())
-		}
-		clusterID, incarnation := d.Text(), uint32(d.Uint())
-		if d.End() != nil || !identity.ValidID(clusterID) {
+
+		switch {
+		case decision.outcome == joinRefused:
+			return false, fmt.Errorf("cannot join: %s", decision.text)
+		case !identity.ValidID(decision.text):
 			f.log.Warn("malformed response to a join request", "peer", id)
-			continue
+		case decision.outcome == joinRedirected:
+			targets = append([]string{decision.text}, targets...)
+		default:
+			return f.saveMembership(decision.text, decision.incarnation), nil
 		}
-		return f.saveMembership(clusterID, incarnation), nil
 	}
 	return false, nil
 }
 
-// requestJoin sends KindAdmit to a member.
-func (f *Bootstrapper) requestJoin(ctx context.Context, id string) ([]byte, error) {
+// admitCall asks a member to admit the sender.
+var admitCall = remote.New(rpc.KindAdmit, (*Joiner).layout, (*joinDecision).layout)
+
+// layout omits the ID, which the connection proves.
+func (j *Joiner) layout(c *fields.Codec) {
+	c.Text(&j.Name, &j.Addr)
+	c.UpTo(math.MaxInt32, &j.Level)
+}
+
+type joinDecision struct {
+	outcome     byte
+	text        string // the cluster's ID, the ID of the node to ask instead, or the reason of a refusal
+	incarnation uint32 // of the member that accepts
+}
+
+func (d *joinDecision) layout(c *fields.Codec) {
+	c.Byte(&d.outcome)
+	c.Text(&d.text)
+	if d.outcome == joinAccepted {
+		c.Uint(&d.incarnation)
+	}
+}
+
+func (f *Bootstrapper) requestJoin(ctx context.Context, id string) (joinDecision, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	self := f.Gossip.localMember()
-	req := fields.AppendString(fields.AppendString(nil, self.Name), self.Addr)
-	return f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(req, uint64(f.Level)))
+	return admitCall.Send(ctx, rpc.To(f.caller, id), Joiner{Name: self.Name, Addr: self.Addr, Level: f.Level})
 }
 
 // saveMembership makes a granted membership durable.
@@ -116,36 +131,22 @@ func (f *Bootstrapper) saveMembership(clusterID string, incarnation uint32) bool
 	return saved
 }
 
-func (f *Bootstrapper) onAdmit(ctx context.Context, from string, req []byte) ([]byte, error) {
-	d := wire.Decode(req)
-	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text(), Level: int(min(d.Uint(), math.MaxInt32))}
-	if err := d.Err(); err != nil { // later builds may send more
-		return nil, err
-	}
-	response, err := f.decideJoin(ctx, joiner)
-	var refusal *Refusal
-	if errors.As(err, &refusal) {
-		return fields.AppendString([]byte{joinRefused}, refusal.Why), nil
-	}
-	return response, err
-}
-
-// decideJoin builds the response to a join request.
-func (f *Bootstrapper) decideJoin(ctx context.Context, joiner Joiner) ([]byte, error) {
+func (f *Bootstrapper) onAdmit(ctx context.Context, from string, joiner Joiner) (joinDecision, error) {
 	self := f.id.Get()
 	if self.ClusterID == "" || f.OnJoin == nil {
-		return nil, errors.New("this node is not in a cluster yet")
+		return joinDecision{}, errors.New("this node is not in a cluster yet")
 	}
+
+	joiner.ID = from
 	err := f.OnJoin(ctx, joiner)
-	var redirect *Redirect
-	if errors.As(err, &redirect) {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		return joinDecision{outcome: joinRefused, text: refusal.Why}, nil
+	}
+	if redirect, ok := errors.AsType[*Redirect](err); ok {
 		if redirect.ID == "" || redirect.ID == self.ID {
-			return nil, errors.New("the cluster has no leader at the moment")
+			return joinDecision{}, errors.New("the cluster has no leader at the moment")
 		}
-		return fields.AppendString([]byte{joinRedirected}, redirect.ID), nil
+		return joinDecision{outcome: joinRedirected, text: redirect.ID}, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return binary.AppendUvarint(fields.AppendString([]byte{joinAccepted}, self.ClusterID), uint64(self.Incarnation)), nil
+	return joinDecision{outcome: joinAccepted, text: self.ClusterID, incarnation: uint32(self.Incarnation)}, err
 }

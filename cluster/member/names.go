@@ -25,7 +25,7 @@ func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
-		_, err := f.call(callCtx, m.ID, rpc.KindStatus, encodeAttempt(&identity.BootstrapAttempt{}))
+		_, err := statusCall.Send(callCtx, rpc.To(f.caller, m.ID), identity.BootstrapAttempt{})
 		cancel()
 		responded := err == nil || errors.As(err, new(*rpc.RemoteError))
 		if current := f.id.Get(); responded && current.Prepared == nil && current.ClusterID == "" { // a node that has prepared an attempt must finish it

@@ -12,6 +12,7 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/cluster/transport"
+	"warren/internal/fields"
 )
 
 // survey is like Cluster.survey.
@@ -24,7 +25,7 @@ func (c *memCluster) survey(self string) map[string]Position {
 		var p Position
 		switch {
 		case g != nil && !cut:
-			clustertest.Must(c.t, p.Decode(g.Position().Encode()))
+			clustertest.Must(c.t, fields.Decode(fields.Encode(nil, new(g.Position()).Layout), p.Layout))
 		case n.opening.Load():
 			p.Presence = Opening
 		case c.awaitNodes == 0:

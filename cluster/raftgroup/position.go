@@ -1,11 +1,9 @@
 package raftgroup
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
-	"warren/cluster/wire"
 	"warren/internal/fields"
 )
 
@@ -67,24 +65,11 @@ func (g *Group) Position() Position {
 	return p
 }
 
-// Encode returns the wire form of the position.
-func (p Position) Encode() []byte {
-	b := fields.AppendBool(binary.AppendUvarint(nil, uint64(p.Presence)), p.leads)
-	for _, n := range []uint64{p.last.index, p.last.term, uint64(p.waitFor), p.resumed.term, p.resumed.last.index, p.resumed.last.term} {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
-}
-
-// Decode decodes the output of Encode. It ignores fields that later builds append.
-func (p *Position) Decode(b []byte) error {
-	d := wire.Decode(b)
-	*p = Position{
-		Presence: Presence(d.Uint()),
-		leads:    d.Bool(),
-		last:     entryID{d.Uint(), d.Uint()},
-		waitFor:  time.Duration(d.Uint()),
-		resumed:  resumption{term: d.Uint(), last: entryID{d.Uint(), d.Uint()}},
-	}
-	return d.Err()
+// Layout lists the fields that a node reports.
+func (p *Position) Layout(c *fields.Codec) {
+	c.Uint(&p.Presence)
+	c.Bool(&p.leads)
+	c.Uint(&p.last.index, &p.last.term)
+	c.Uint(&p.waitFor)
+	c.Uint(&p.resumed.term, &p.resumed.last.index, &p.resumed.last.term)
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/cluster/transport"
+	"warren/internal/fields"
 	"warren/storage/raftlog"
 )
 
@@ -380,14 +380,14 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 func TestReportRoundTrip(t *testing.T) {
 	for _, want := range []Report{{}, {exists: true, Healthy: true, Leads: true, Term: 7, lastIndex: 1 << 40, Voters: []string{"a", "b"}}} {
 		var got Report
-		err := got.Decode(want.Encode())
+		err := fields.DecodeAll(fields.Encode(nil, want.Layout), got.Layout)
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
 	}
-	encoded := Report{Voters: []string{"a"}}.Encode()
+	encoded := fields.Encode(nil, (&Report{Voters: []string{"a"}}).Layout)
 	for n := range encoded {
-		if new(Report).Decode(slices.Clone(encoded[:n])) == nil {
+		if fields.Decode(encoded[:n], new(Report).Layout) == nil {
 			t.Errorf("%d bytes of %d decoded without an error", n, len(encoded))
 		}
 	}

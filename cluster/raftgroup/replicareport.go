@@ -1,10 +1,8 @@
 package raftgroup
 
 import (
-	"encoding/binary"
 	"errors"
 
-	"warren/cluster/wire"
 	"warren/internal/fields"
 )
 
@@ -45,23 +43,10 @@ func (g *Group) Report() (Report, error) {
 	return r, nil
 }
 
-// Encode returns the wire form of the report.
-func (r Report) Encode() []byte {
-	b := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, r.exists), r.Healthy), r.Leads)
-	b = binary.AppendUvarint(binary.AppendUvarint(b, r.Term), r.lastIndex)
-	b = binary.AppendUvarint(b, uint64(len(r.Voters)))
-	for _, v := range r.Voters {
-		b = fields.AppendString(b, v)
-	}
-	return b
-}
-
-// Decode decodes the output of Encode.
-func (r *Report) Decode(b []byte) error {
-	d := wire.Decode(b)
-	*r = Report{exists: d.Bool(), Healthy: d.Bool(), Leads: d.Bool(), Term: d.Uint(), lastIndex: d.Uint()}
-	for n := min(d.Uint(), votersMax); n > 0 && d.Err() == nil; n-- {
-		r.Voters = append(r.Voters, d.Text())
-	}
-	return d.End()
+// Layout lists the fields that a node reports.
+func (r *Report) Layout(c *fields.Codec) {
+	c.Bool(&r.exists, &r.Healthy, &r.Leads)
+	c.Uint(&r.Term, &r.lastIndex)
+	c.Texts(&r.Voters)
+	c.Require(len(r.Voters) <= votersMax)
 }

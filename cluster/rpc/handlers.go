@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"warren/internal/remote"
 )
 
 // Handlers maps call kinds to their handlers. Register all of them before networking starts.
 type Handlers struct {
-	kinds   [256]Handler
+	kinds   [256]remote.Handler
 	workers chan struct{}
 	work    sync.WaitGroup
 }
@@ -40,8 +42,8 @@ func (hs *Handlers) Handle(ctx context.Context, q Request) {
 	})
 }
 
-// On registers the handler for a kind.
-func (hs *Handlers) On(kind uint8, h Handler) { hs.kinds[kind] = h }
+// OnCall implements remote.Server. A handler's context is done when this node stops, or after a minute.
+func (hs *Handlers) OnCall(number uint8, h remote.Handler) { hs.kinds[number] = h }
 
 // CallLocal runs the handler for a call from this node to itself.
 func (hs *Handlers) CallLocal(ctx context.Context, from string, kind uint8, req []byte) ([]byte, error) {
@@ -54,9 +56,6 @@ func (hs *Handlers) CallLocal(ctx context.Context, from string, kind uint8, req 
 
 // Wait waits for the running handlers.
 func (hs *Handlers) Wait() { hs.work.Wait() }
-
-// Handler serves a small request from another node. ctx is done when this node stops, or after a minute.
-type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 var errUnknownCall = errors.New("the node does not know this kind of call")
 

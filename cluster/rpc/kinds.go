@@ -1,8 +1,10 @@
 package rpc
 
+import "warren/internal/remote"
+
 // Call kinds below KindNode are reserved for package cluster.
 const (
-	KindBetterWithout uint8 = iota // see mtu.Checker.IsBetterWithout
+	KindBetterWithout remote.Kind = iota // see mtu.Checker.IsBetterWithout
 	KindPrepare
 	KindCommit
 	KindStatus
@@ -21,4 +23,4 @@ const (
 )
 
 // KindNode is the first kind that Cluster.OnCall accepts.
-const KindNode uint8 = 16
+const KindNode remote.Kind = 16

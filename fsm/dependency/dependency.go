@@ -19,14 +19,11 @@ type Position struct {
 	Count   uint64 // of the term's entries up to this one
 }
 
-// AppendTo appends the input of ReadPosition.
-func (x Position) AppendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendInt(fields.AppendUint(dst, x.Term), x.BeganMs), x.Count)
-}
-
-// ReadPosition decodes a Position.
-func ReadPosition(p *fields.Reader) Position {
-	return Position{Term: p.Uint(), BeganMs: p.Int(), Count: p.Uint()}
+// Layout lists the stored fields.
+func (x *Position) Layout(c *fields.Codec) {
+	c.Uint(&x.Term)
+	c.Int(&x.BeganMs)
+	c.Uint(&x.Count)
 }
 
 func (x Position) isAfter(y Position) bool {
@@ -66,27 +63,21 @@ func (h History) Contains(x Position) bool {
 	})
 }
 
-// AppendTo appends the input of ReadHistory.
-func (h History) AppendTo(dst []byte) []byte {
-	dst = fields.AppendUint(dst, uint64(len(h)))
-	for _, x := range h {
-		dst = x.AppendTo(dst)
-	}
-	return dst
-}
-
-// ReadHistory decodes a History.
-func ReadHistory(p *fields.Reader) (h History) {
-	for range p.UpTo(termsKept) {
-		h = append(h, ReadPosition(p))
-	}
-	return h
+// Layout lists the stored fields.
+func (h *History) Layout(c *fields.Codec) {
+	c.List(h, (*Position).Layout)
+	c.Require(len(*h) <= termsKept)
 }
 
 // Need is an entry on which another group relies.
 type Need struct {
 	Group    mq.GroupID
 	Position Position
+}
+
+func (n *Need) layout(c *fields.Codec) {
+	c.Uint(&n.Group)
+	n.Position.Layout(c)
 }
 
 // logBit marks the Group of a Need that names its entry by Raft's term and index. No real group has that bit, so the
@@ -134,22 +125,16 @@ func (s *Set) Add(needs ...Need) {
 	}
 }
 
-// AppendTo appends the input of ReadSet.
-func (s *Set) AppendTo(dst []byte) []byte {
-	dst = fields.AppendUint(fields.AppendUint(dst, s.Recovery), uint64(len(s.Needs)))
-	for _, n := range s.Needs {
-		dst = n.Position.AppendTo(fields.AppendUint(dst, uint64(n.Group)))
-	}
-	return dst
-}
+// Layout lists the stored fields. A sender may list needs in any order, and several for one group.
+func (s *Set) Layout(c *fields.Codec) {
+	needs := s.Needs
+	c.Uint(&s.Recovery)
+	c.List(&needs, (*Need).layout)
 
-// ReadSet decodes a Set.
-func ReadSet(p *fields.Reader) Set {
-	s := Set{Recovery: p.Uint()}
-	for range p.Count() {
-		s.Add(Need{Group: mq.GroupID(p.Uint()), Position: ReadPosition(p)})
+	if c.IsDecoding() {
+		s.Needs = nil
+		s.Add(needs...)
 	}
-	return s
 }
 
 // Report describes one queue group.
@@ -161,13 +146,11 @@ type Report struct {
 	Incarnation mq.IncarnationID // the latest that has sent the group a batch
 }
 
-// AppendTo appends the input of ReadReport.
-func (r *Report) AppendTo(dst []byte) []byte {
-	dst = fields.AppendBool(fields.AppendUint(r.History.AppendTo(r.Set.AppendTo(dst)), r.Round), r.Passive)
-	return fields.AppendUint(dst, uint64(r.Incarnation))
-}
-
-// ReadReport decodes a Report.
-func ReadReport(p *fields.Reader) Report {
-	return Report{Set: ReadSet(p), History: ReadHistory(p), Round: p.Uint(), Passive: p.Bool(), Incarnation: mq.IncarnationID(p.Uint())}
+// Layout lists the fields that a node reports.
+func (r *Report) Layout(c *fields.Codec) {
+	r.Set.Layout(c)
+	r.History.Layout(c)
+	c.Uint(&r.Round)
+	c.Bool(&r.Passive)
+	c.Uint(&r.Incarnation)
 }

@@ -43,40 +43,26 @@ func (f *Fork) Had(m Message) bool {
 	return m.Seq <= end.Last && m.TimeMs <= end.LastMs && m.Stamp == end.Stamps.Of(m.Seq)
 }
 
-// AppendTo appends the input of ReadEnd.
-func (e End) AppendTo(dst []byte) []byte {
-	dst = fields.AppendUint(fields.AppendUint(dst, uint64(e.Queue)), uint64(e.Last))
-	return e.Stamps.AppendTo(fields.AppendInt(dst, e.LastMs))
+// Layout lists the stored fields.
+func (e *End) Layout(c *fields.Codec) {
+	c.Uint(&e.Queue)
+	c.Uint(&e.Last)
+	c.Int(&e.LastMs)
+	e.Stamps.Layout(c)
 }
 
-// ReadEnd decodes the output of End.AppendTo.
-func ReadEnd(p *fields.Reader) End {
-	return End{Queue: mq.QueueID(p.Uint()), Last: mq.Seq(p.Uint()), LastMs: p.Int(), Stamps: queue.ReadStamps(p)}
+func (f *Fork) layout(c *fields.Codec) {
+	c.Text(&f.History)
+	c.Int(&f.PointMs, &f.PromotedMs)
+	c.Uints(&f.Names)
+	c.List(&f.Ends, (*End).Layout)
 }
 
 // Encode returns the input of Parse.
-func (f *Fork) Encode() []byte {
-	b := fields.AppendInt(fields.AppendInt(fields.AppendString(nil, f.History), f.PointMs), f.PromotedMs)
-	b = fields.AppendUint(b, uint64(len(f.Names)))
-	for _, n := range f.Names {
-		b = fields.AppendUint(b, uint64(n))
-	}
-	b = fields.AppendUint(b, uint64(len(f.Ends)))
-	for _, e := range f.Ends {
-		b = e.AppendTo(b)
-	}
-	return b
-}
+func (f *Fork) Encode() []byte { return fields.Encode(nil, f.layout) }
 
 // Parse decodes the output of Encode.
 func Parse(b []byte) (*Fork, error) {
-	p := fields.Read(b)
-	f := &Fork{History: p.Text(), PointMs: p.Int(), PromotedMs: p.Int()}
-	for range p.Count() {
-		f.Names = append(f.Names, Name(p.Uint()))
-	}
-	for range p.Count() {
-		f.Ends = append(f.Ends, ReadEnd(&p))
-	}
-	return f, p.Done()
+	f := &Fork{}
+	return f, fields.DecodeAll(b, f.layout)
 }

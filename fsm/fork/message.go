@@ -36,39 +36,25 @@ func OfChunk(id mq.QueueID, h chunk.Header) Message {
 	return Message{Queue: id, Seq: mq.Seq(h.First + 1), TimeMs: h.TimeMs}
 }
 
-// AppendTo appends the input of ReadMessage.
-func (m Message) AppendTo(dst []byte) []byte {
-	for _, n := range [...]uint64{uint64(m.Queue), uint64(m.Seq), uint64(m.Stamp), uint64(m.Checksum), uint64(m.StagedIn)} {
-		dst = fields.AppendUint(dst, n)
-	}
-	return fields.AppendInt(dst, m.TimeMs)
+// Layout lists the stored fields.
+func (m *Message) Layout(c *fields.Codec) {
+	c.Uint(&m.Queue)
+	c.Uint(&m.Seq)
+	c.UpTo(math.MaxUint32, &m.Stamp, &m.Checksum)
+	c.Uint(&m.StagedIn)
+	c.Int(&m.TimeMs)
 }
 
-// ReadMessage decodes the output of AppendTo.
-func ReadMessage(p *fields.Reader) Message {
-	return Message{
-		Queue:    mq.QueueID(p.Uint()),
-		Seq:      mq.Seq(p.Uint()),
-		Stamp:    uint32(p.UpTo(math.MaxUint32)),
-		Checksum: uint32(p.UpTo(math.MaxUint32)),
-		StagedIn: mq.GroupID(p.Uint()),
-		TimeMs:   p.Int(),
-	}
-}
+// AppendTo appends the output of Layout.
+func (m Message) AppendTo(dst []byte) []byte { return fields.Encode(dst, m.Layout) }
 
 // AppendMessages appends the input of ParseMessages.
 func AppendMessages(dst []byte, messages []Message) []byte {
-	for _, m := range messages {
-		dst = m.AppendTo(dst)
-	}
-	return dst
+	return fields.Encode(dst, func(c *fields.Codec) { c.ToEnd(&messages, (*Message).Layout) })
 }
 
 // ParseMessages decodes the output of AppendMessages.
 func ParseMessages(b []byte) (messages []Message, _ error) {
-	p := fields.Read(b)
-	for p.More() {
-		messages = append(messages, ReadMessage(&p))
-	}
-	return messages, p.Err()
+	err := fields.Decode(b, func(c *fields.Codec) { c.ToEnd(&messages, (*Message).Layout) })
+	return messages, err
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -13,6 +14,12 @@ import (
 type UndonePage struct {
 	Digests []uint64 `json:"digests,omitempty"`
 	Next    mq.Seq   `json:"next,omitempty"` // where the next page begins, or 0 after the last
+}
+
+// Layout lists the fields that a leader sends.
+func (p *UndonePage) Layout(c *fields.Codec) {
+	c.Uint(&p.Next)
+	c.ToEnd(&p.Digests, fields.Uint)
 }
 
 // Digest identifies a content among the millions of a queue, which a Checksum does not.

@@ -27,13 +27,8 @@ type Position struct {
 	Length uint64
 }
 
-// AppendTo appends the input of ReadPosition.
-func (p Position) AppendTo(dst []byte) []byte {
-	return fields.AppendUint(fields.AppendUint(dst, p.Branch), p.Length)
-}
-
-// ReadPosition decodes a Position.
-func ReadPosition(r *fields.Reader) Position { return Position{Branch: r.Uint(), Length: r.Uint()} }
+// Layout lists the stored fields.
+func (p *Position) Layout(c *fields.Codec) { c.Uint(&p.Branch, &p.Length) }
 
 // Lineage is a part of a replicated state. It is empty, and counts nothing, until Name is called.
 type Lineage struct {
@@ -114,22 +109,9 @@ func (l *Lineage) add(ends ...Position) {
 	l.ends = l.ends[max(0, len(l.ends)-branchesMax):]
 }
 
-// AppendTo appends the input of Read:
-//
-//	uvarint term | uvarint n, each: uvarint name | uvarint length
-func (l Lineage) AppendTo(dst []byte) []byte {
-	dst = fields.AppendUint(fields.AppendUint(dst, l.term), uint64(len(l.ends)))
-	for _, end := range l.ends {
-		dst = end.AppendTo(dst)
-	}
-	return dst
-}
-
-// Read decodes a Lineage.
-func Read(r *fields.Reader) Lineage {
-	l := Lineage{term: r.Uint()}
-	for range r.UpTo(branchesMax) {
-		l.ends = append(l.ends, ReadPosition(r))
-	}
-	return l
+// Layout lists the stored fields.
+func (l *Lineage) Layout(c *fields.Codec) {
+	c.Uint(&l.term)
+	c.List(&l.ends, (*Position).Layout)
+	c.Require(len(l.ends) <= branchesMax)
 }

@@ -8,9 +8,9 @@ import (
 	"warren/internal/fields"
 )
 
-func clone(l Lineage) Lineage {
-	r := fields.Read(l.AppendTo(nil))
-	return Read(&r)
+func clone(l Lineage) (copied Lineage) {
+	_ = fields.Decode(fields.Encode(nil, l.Layout), copied.Layout)
+	return copied
 }
 
 // disk is a log of distinct entries, with its term and lineage.

@@ -194,7 +194,7 @@ func (q *Queue) definitionLayout(c *fields.Codec) {
 	q.pausedLayout(c)
 
 	// Without former declarations, this is the form of the last release.
-	if len(q.Former) > 0 || c.IsDecoding() && c.More() {
+	if c.Follows(len(q.Former) > 0) {
 		q.formerLayout(c)
 	}
 }

@@ -27,18 +27,16 @@ func (v *View) Lineage() lineage.Lineage { return lineageOf(v.settings) }
 // NeedsBranchName reports whether NameBranch must be applied before a standby copies the definitions.
 func (v *View) NeedsBranchName() bool { return v.Lineage().NeedsName(v.IsPassive()) }
 
-func lineageOf(settings tree[*Setting]) lineage.Lineage {
-	setting := findRecord(settings, []byte(lineageSetting))
-	if setting == nil {
-		return lineage.Lineage{}
+func lineageOf(settings tree[*Setting]) (l lineage.Lineage) {
+	if setting := findRecord(settings, []byte(lineageSetting)); setting != nil {
+		_ = fields.Decode([]byte(setting.Value), l.Layout) // putLineage has encoded it
 	}
-	p := fields.Read([]byte(setting.Value))
-	return lineage.Read(&p)
+	return l
 }
 
 // putLineage emits no Change, because nothing on a node follows the lineage.
 func (s *State) putLineage(l lineage.Lineage) {
-	s.settings.put([]byte(lineageSetting), &Setting{Name: lineageSetting, Value: string(l.AppendTo(nil))})
+	s.settings.put([]byte(lineageSetting), &Setting{Name: lineageSetting, Value: string(fields.Encode(nil, l.Layout))})
 }
 
 func (s *State) nameBranch(op NameBranch) Result {

@@ -314,7 +314,7 @@ func TestStateMatchesModel(t *testing.T) {
 				results = append(results, r)
 			}
 			for _, r := range results[1:] {
-				if !bytes.Equal(AppendResults(nil, r), AppendResults(nil, results[0])) {
+				if !bytes.Equal(encodeResults(r), encodeResults(results[0])) {
 					t.Fatalf("results differ: %v and %v", r, results[0])
 				}
 			}
@@ -357,6 +357,6 @@ func TestCorruptInputDoesNotPanic(t *testing.T) {
 		b = b[:rapid.IntRange(0, len(b)).Draw(t, "cut")]
 		_ = New().Restore(b)
 		_, _ = ParseOps(b)
-		_, _ = ParseResults(b)
+		_, _ = decodeResults(b)
 	})
 }

@@ -105,7 +105,7 @@ func (v *View) LastRecovery() (term uint64) {
 func (v *View) RecordNeeds(needs []dependency.Need) (ops []Op) {
 	for _, n := range needs {
 		set := dependency.Set{Recovery: v.LastRecovery(), Needs: []dependency.Need{n}}
-		op := SettingPut{Name: needPrefix + strconv.FormatUint(uint64(n.Group), 10), Value: string(set.AppendTo(nil))}
+		op := SettingPut{Name: needPrefix + strconv.FormatUint(uint64(n.Group), 10), Value: string(fields.Encode(nil, set.Layout))}
 		if recorded, _ := v.Setting(op.Name); recorded != op.Value {
 			ops = append(ops, op)
 		}
@@ -117,7 +117,8 @@ func (v *View) RecordNeeds(needs []dependency.Need) (ops []Op) {
 func (v *View) Needs() dependency.Set {
 	all := dependency.Set{Recovery: v.LastRecovery()}
 	for s := range valuesOf(&v.settings, []byte(needPrefix)) {
-		if set := dependency.ReadSet(new(fields.Read([]byte(s.Value)))); set.Recovery == all.Recovery {
+		var set dependency.Set
+		if fields.Decode([]byte(s.Value), set.Layout) == nil && set.Recovery == all.Recovery {
 			all.Add(set.Needs...)
 		}
 	}

@@ -53,10 +53,8 @@ const (
 	resultBool        = 6
 )
 
-// AppendResults appends results in a form that ParseResults reads.
-func AppendResults(dst []byte, results []Result) []byte {
-	return fields.Encode(dst, func(c *fields.Codec) { c.List(&results, (*Result).layout) })
-}
+// ResultsLayout lists the results of operations, for the response to their proposer.
+func ResultsLayout(results *[]Result, c *fields.Codec) { c.List(results, (*Result).layout) }
 
 func (r *Result) kind() byte {
 	if r.Stale {
@@ -116,15 +114,4 @@ func (r *Result) layout(c *fields.Codec) {
 	if c.IsDecoding() {
 		*r = decoded
 	}
-}
-
-// ParseResults reads what AppendResults wrote.
-func ParseResults(b []byte) ([]Result, error) {
-	var results []Result
-	d := fields.Read(b)
-	d.Decode(func(c *fields.Codec) { c.List(&results, (*Result).layout) })
-	if d.Done() != nil {
-		return nil, fmt.Errorf("%d bytes of results are malformed", len(b))
-	}
-	return results, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -423,7 +424,7 @@ func TestResultsRoundTrip(t *testing.T) {
 		{}, {Stale: true}, {Err: &mq.Error{Code: mq.NotFound, Text: "no", ChannelOnly: true}},
 		{Value: Declared{Queue: q, Created: true}}, {Value: mq.IncarnationID(9)}, {Value: uint32(3)}, {Value: true},
 	}
-	got, err := ParseResults(AppendResults(nil, want))
+	got, err := decodeResults(encodeResults(want))
 	if err != nil || len(got) != len(want) {
 		t.Fatalf("ParseResults = %v, %v; want all of the encoded results", got, err)
 	}
@@ -436,7 +437,7 @@ func TestResultsRoundTrip(t *testing.T) {
 			t.Errorf("got %s, want %s", g, w)
 		}
 	}
-	if _, err := ParseResults([]byte{2, 0}); err == nil {
+	if _, err := decodeResults([]byte{2, 0}); err == nil {
 		t.Error("ParseResults accepted truncated input")
 	}
 }
@@ -467,4 +468,13 @@ func TestForgetNodeClearsMaintenance(t *testing.T) {
 	if v := l.state.View(); v.IsLeaving("n2") || v.InMaintenance("n2") {
 		t.Error("a forgotten node's settings were not deleted")
 	}
+}
+
+func encodeResults(results []Result) []byte {
+	return fields.Encode(nil, func(c *fields.Codec) { ResultsLayout(&results, c) })
+}
+
+func decodeResults(b []byte) (results []Result, _ error) {
+	err := fields.DecodeAll(b, func(c *fields.Codec) { ResultsLayout(&results, c) })
+	return results, err
 }

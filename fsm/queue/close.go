@@ -1,12 +1,11 @@
 package queue
 
 import (
-	"bytes"
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -40,43 +39,27 @@ type CloseOp struct {
 
 // AppendClose appends op. It takes effect only in the term in which it was decided, because a later leader may
 // have accepted a consumer or a declaration.
-//
-//	uvarint queue | uvarint last+1, or 0 | uvarint time | uvarint len | address | n x uvarint seq distance
-func AppendClose(dst []byte, op *CloseOp) []byte {
-	condition := uint64(0)
+func AppendClose(dst []byte, op *CloseOp) []byte { return appendOp(dst, partClose, op) }
+
+func (op *CloseOp) layout(c *fields.Codec) {
+	condition := mq.Seq(0)
 	if op.IfUnchanged {
-		condition = uint64(op.Last) + 1
+		condition = op.Last + 1
 	}
-	head := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(op.Queue)), condition)
-	return appendSeqs(dst, partClose, op.appendTo(head), op.Held)
+
+	c.Uint(&op.Queue)
+	c.Uint(&condition)
+	op.Closure.layout(c)
+	c.ToEnd(&op.Held, fields.Ascending[mq.Seq](1))
+
+	if c.IsDecoding() {
+		op.IfUnchanged, op.Last = condition > 0, condition-1
+	}
 }
 
-func (c *Closure) appendTo(dst []byte) []byte {
-	return append(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(c.AtMs)), uint64(len(c.Address))), c.Address...)
-}
-
-// parseClosure decodes a Closure that does not alias b. rest is nil if b is malformed.
-func parseClosure(b []byte) (c Closure, rest []byte) {
-	atMs, b := uvarint(b)
-	n, b := uvarint(b)
-	if b == nil || n > uint64(len(b)) {
-		return c, nil
-	}
-	return Closure{int64(atMs), bytes.Clone(b[:n])}, b[n:]
-}
-
-var errClose = errors.New("closing of a queue is malformed")
-
-func parseClose(b []byte) (op CloseOp, err error) {
-	id, b := uvarint(b)
-	condition, b := uvarint(b)
-	op = CloseOp{Queue: mq.QueueID(id), IfUnchanged: condition > 0, Last: mq.Seq(condition - 1)}
-	op.Closure, b = parseClosure(b)
-	var ok bool
-	if op.Held, ok = parseSeqs(b); !ok {
-		return op, errClose
-	}
-	return op, nil
+func (cl *Closure) layout(c *fields.Codec) {
+	c.Uint(&cl.AtMs)
+	c.OwnBytes(&cl.Address)
 }
 
 func (s *State) close(op *CloseOp, fx *Effects) {
@@ -139,12 +122,12 @@ func (c *Closure) digest() uint64 {
 
 // appendClosures appends the closed queues and the tombstones:
 //
-//	each closed queue: 1 | uvarint queue | uvarint time | uvarint len | address
+//	each closed queue: 1 | uvarint queue | Closure
 //	0 | uvarint n | n x uvarint queue
 func (s *State) appendClosures(dst []byte) []byte {
 	for _, q := range s.sortedQueues {
 		if q.isClosed() {
-			dst = q.Closure().appendTo(binary.AppendUvarint(append(dst, 1), uint64(q.id)))
+			dst = fields.Encode(binary.AppendUvarint(append(dst, 1), uint64(q.id)), q.Closure().layout)
 		}
 	}
 	dst = binary.AppendUvarint(append(dst, 0), uint64(len(s.tombstones)))
@@ -158,7 +141,8 @@ func (s *State) appendClosures(dst []byte) []byte {
 func (s *State) restoreClosures(b []byte) []byte {
 	for len(b) > 0 && b[0] == 1 {
 		id, rest := uvarint(b[1:])
-		closure, rest := parseClosure(rest)
+		var closure Closure
+		rest = restoreFields(rest, closure.layout)
 		q := s.byID[mq.QueueID(id)]
 		if b = rest; b == nil || q == nil || q.isClosed() || q.phase != phaseResident {
 			return nil

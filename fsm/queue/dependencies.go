@@ -22,7 +22,7 @@ func (s *State) AppendDependencies(dst []byte, wanted *dependency.Set) []byte {
 	if len(s.terms) > 0 && s.dependencies.Recovery >= wanted.Recovery && !slices.ContainsFunc(wanted.Needs, isLacking) {
 		return dst
 	}
-	return fields.AppendBytes(append(dst, partDependencies), wanted.AppendTo(nil))
+	return appendOp(dst, partDependencies, &dependenciesOp{*wanted})
 }
 
 // EntryNeeds returns the dependencies that an entry records. It reads only its beginning, and ignores malformed input.
@@ -36,14 +36,9 @@ func EntryNeeds(entry []byte) []dependency.Need {
 	}
 
 	_, payload, _, _ := nextPart(parts)
-	set, _ := parseDependencies(payload)
+	var set dependency.Set
+	_ = fields.Decode(payload, set.Layout)
 	return set.Needs
-}
-
-func parseDependencies(payload []byte) (dependency.Set, error) {
-	p := fields.Read(payload)
-	set := dependency.ReadSet(&p)
-	return set, p.Done()
 }
 
 func (s *State) applyDependencies(set dependency.Set, term uint64, entryMs int64) {
@@ -81,9 +76,8 @@ func (s *State) dependenciesDigest() uint64 {
 	return h
 }
 
-// restoreDependencies reads the dependencies and terms in a snapshot. It returns nil if b is malformed.
-func (s *State) restoreDependencies(b []byte) []byte {
-	p := fields.Read(b)
-	s.dependencies, s.terms = dependency.ReadSet(&p), dependency.ReadHistory(&p)
-	return p.Rest()
+// dependenciesLayout lists the dependencies and terms in a snapshot.
+func (s *State) dependenciesLayout(c *fields.Codec) {
+	s.dependencies.Layout(c)
+	s.terms.Layout(c)
 }

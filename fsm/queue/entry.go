@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -20,37 +21,38 @@ const (
 
 // The opcodes of parts. Step defines more, and legacyentry.go the older ones. The purges, partClose,
 // partHandover, partUnreserve, partUnreserveRanks and StepFreeze take effect only if they are logged in the term in
-// which the leader decided them. All other parts are idempotent and valid in any term.
+// which the leader decided them. All other parts are idempotent and valid in any term. Those without a comment have a type
+// in newOp.
 const (
 	partReserve        = 0x26 // uvarint queue | uvarint upTo
-	partDelete         = 0x27 // uvarint queue
+	partDelete         = 0x27
 	partReturn         = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
 	partReturnDelayed  = 0x29 // as partReturn, with a uvarint due time per message
-	partDiscardPartial = 0x2A // uvarint node | uvarint incarnation
+	partDiscardPartial = 0x2A
 	partRemove         = 0x34 // u8 reason | a range
 	partHandover       = 0x35 // see AppendHandover
 	partTypedBatch     = 0x3B // see AppendBatch
-	partClose          = 0x3C // see AppendClose
-	partPurgeReady     = 0x3D // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
-	partRequireView    = 0x48 // uvarint queue | uvarint metadata index
+	partClose          = 0x3C
+	partPurgeReady     = 0x3D
+	partRequireView    = 0x48
 	partAnnotate       = 0x49 // see AppendAnnotate
-	partEpoch          = 0x4A // uvarint queue | uvarint epoch
+	partEpoch          = 0x4A
 	partUnreserve      = 0x4B // uvarint queue | uvarint upTo
-	partMirror         = 0x4C // see MirrorStep
-	partNameBranch     = 0x4D // uvarint name
-	partDependencies   = 0x50 // a dependency.Set
+	partMirror         = 0x4C
+	partNameBranch     = 0x4D
+	partDependencies   = 0x50
 	partStamp          = 0x53 // u32 stamp
 	partKeepTurns      = 0x54 // no payload
 	partReserveRanks   = 0x55 // uvarint queue | uvarint n | n x uvarint upTo
 	partUnreserveRanks = 0x56 // as partReserveRanks
-	partTrash          = 0x57 // uvarint queue | Trashing
-	partTrashQueue     = 0x58 // uvarint queue | uvarint delivered
-	partErase          = 0x59 // uvarint queue | uvarint entry | bool stops an undo
-	partKeepAcks       = 0x5A // uvarint queue | uvarint AckKeeping
-	partEraseAcks      = 0x5B // uvarint queue | uvarint time
-	partRecall         = 0x5C // uvarint queue | Recall
-	partCancelRecall   = 0x5D // uvarint queue | uvarint ID
-	partEraseOldest    = 0x5E // uvarint queue | uvarint entry | varint time
+	partTrash          = 0x57
+	partTrashQueue     = 0x58
+	partErase          = 0x59
+	partKeepAcks       = 0x5A
+	partEraseAcks      = 0x5B
+	partRecall         = 0x5C
+	partCancelRecall   = 0x5D
+	partEraseOldest    = 0x5E
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -76,24 +78,7 @@ func AppendPurgeReady(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, to
 	if !slices.IsSorted(except) {
 		except = slices.Sorted(slices.Values(except))
 	}
-	n := uvarintLen(uint64(q)) + uvarintLen(uint64(upTo)) + uvarintLen(token) + uvarintLen(uint64(len(except)))
-	prev := mq.Seq(0)
-	for _, seq := range except {
-		n += uvarintLen(uint64(seq - prev))
-		prev = seq
-	}
-	dst = append(dst, partPurgeReady)
-	dst = binary.AppendUvarint(dst, uint64(n))
-	dst = binary.AppendUvarint(dst, uint64(q))
-	dst = binary.AppendUvarint(dst, uint64(upTo))
-	dst = binary.AppendUvarint(dst, token)
-	dst = binary.AppendUvarint(dst, uint64(len(except)))
-	prev = 0
-	for _, seq := range except {
-		dst = binary.AppendUvarint(dst, uint64(seq-prev))
-		prev = seq
-	}
-	return dst
+	return appendOp(dst, partPurgeReady, &purgeOp{queue: q, upTo: upTo, token: token, except: except})
 }
 
 // AppendDelete appends the deletion of q, with its messages and high-water mark. A later enqueue or
@@ -102,9 +87,7 @@ func AppendPurgeReady(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, to
 // Messages whose handover has begun are not deleted. The queue then continues to exist until it is deleted
 // again without such messages. Logs of older builds have no handovers, so they replay unchanged.
 func AppendDelete(dst []byte, q mq.QueueID) []byte {
-	dst = append(dst, partDelete)
-	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))))
-	return binary.AppendUvarint(dst, uint64(q))
+	return appendOp(dst, partDelete, &deleteOp{q})
 }
 
 // parseEntryHeader returns the parts of an entry, without validating them.
@@ -142,72 +125,33 @@ func parseEntry(entry []byte) (decidedTerm uint64, parts []byte, err error) {
 	return decidedTerm, parts, nil
 }
 
-func checkPart(opcode byte, payload []byte) error {
+func checkPart(opcode byte, payload []byte) (err error) {
 	switch opcode {
 	case partTypedBatch:
 		return checkBatchPart(opcode, payload)
-	case partMirror:
-		_, err := ParseMirrorStep(payload)
-		return err
-	case partDependencies:
-		_, err := parseDependencies(payload)
-		return err
-	case partNameBranch:
-		_, err := parseNameBranch(payload)
-		return err
 	case partStamp:
-		_, err := parseStamp(payload)
-		return err
+		_, err = parseStamp(payload)
 	case partKeepTurns:
 		return checkNoPayload(payload)
 	case partRemove:
-		_, _, err := parseRemove(payload)
-		return err
+		_, _, err = parseRemove(payload)
 	case partHandover:
-		_, err := parseHandover(payload)
-		return err
-	case partPurgeReady:
-		_, err := parsePurge(payload)
-		return err
-	case partClose:
-		_, err := parseClose(payload)
-		return err
+		_, err = parseHandover(payload)
 	case partReserve, partUnreserve, partReserveRanks, partUnreserveRanks:
-		_, _, err := parseMarks(opcode, payload)
-		return err
-	case partEpoch, partTrashQueue, partKeepAcks, partEraseAcks, partCancelRecall:
-		_, _, err := parseQueueNumber(payload)
-		return err
-	case partTrash:
-		_, err := parseTrash(payload)
-		return err
-	case partErase:
-		_, err := parseErase(payload)
-		return err
-	case partEraseOldest:
-		_, err := parseEraseOldest(payload)
-		return err
-	case partRecall:
-		_, _, err := parseRecall(payload)
-		return err
-	case partRequireView:
-		_, _, err := parseRequireView(payload)
-		return err
+		_, _, err = parseMarks(opcode, payload)
 	case partReturn, partReturnDelayed:
 		return checkReturn(payload, opcode == partReturnDelayed)
 	case partAnnotate:
 		return checkAnnotate(payload)
-	case partDelete:
-		_, err := parseDelete(payload)
-		return err
-	case partDiscardPartial:
-		_, _, err := parseDiscardPartial(payload)
-		return err
 	case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
-		_, err := parseStep(Step(opcode), payload)
-		return err
+		_, err = parseStep(Step(opcode), payload)
+	default:
+		if o, err := parseOp(opcode, payload); o != nil || err != nil {
+			return err
+		}
+		return checkOlderPart(opcode, payload)
 	}
-	return checkOlderPart(opcode, payload)
+	return err
 }
 
 func checkBatchPart(opcode byte, payload []byte) error {
@@ -235,45 +179,23 @@ func parseBatch(b []byte) (o Origin, ops []byte, err error) {
 	return Origin{uint32(node), mq.IncarnationID(incarnation), seq}, b, nil
 }
 
-// purge is the payload of a purge. except is a sequence of valid uvarints, each the distance from the
-// previous seq.
-type purge struct {
+type purgeOp struct {
 	queue  mq.QueueID
 	upTo   mq.Seq
 	token  uint64
-	except []byte
+	except []mq.Seq // sorted
 }
 
-func parsePurge(b []byte) (purge, error) {
-	q, b := uvarint(b)
-	upTo, b := uvarint(b)
-	token, b := uvarint(b)
-	n, b := uvarint(b)
-	p := purge{mq.QueueID(q), mq.Seq(upTo), token, b}
-	if b == nil || n > uint64(len(b)) {
-		return p, errors.New("purge is malformed")
-	}
-	var seq uint64
-	for range n {
-		var distance uint64
-		if distance, b = uvarint(b); b == nil || seq+distance < seq {
-			return p, errors.New("purge is malformed")
-		}
-		seq += distance
-	}
-	if len(b) != 0 {
-		return p, errors.New("purge is malformed")
-	}
-	return p, nil
+func (o *purgeOp) layout(c *fields.Codec) {
+	c.Uint(&o.queue)
+	c.Uint(&o.upTo)
+	c.Uint(&o.token)
+	c.List(&o.except, fields.Ascending[mq.Seq](0))
 }
 
-func parseDelete(b []byte) (mq.QueueID, error) {
-	q, b := uvarint(b)
-	if b == nil || len(b) != 0 {
-		return 0, errors.New("deletion is malformed")
-	}
-	return mq.QueueID(q), nil
-}
+type deleteOp struct{ queue mq.QueueID }
+
+func (o *deleteOp) layout(c *fields.Codec) { c.Uint(&o.queue) }
 
 func appendQueueNumber(dst []byte, opcode byte, q mq.QueueID, n uint64) []byte {
 	dst = binary.AppendUvarint(append(dst, opcode), uint64(uvarintLen(uint64(q))+uvarintLen(n)))

@@ -13,7 +13,7 @@ import (
 
 // AppendEpoch appends an operation that raises the Epoch of q to at least epoch.
 func AppendEpoch(dst []byte, q mq.QueueID, epoch uint64) []byte {
-	return appendQueueNumber(dst, partEpoch, q, epoch)
+	return appendOp(dst, partEpoch, &queueNumber{q, epoch})
 }
 
 // AppendKeep appends an operation that raises Note.Progress of the live messages of first..last to at least

@@ -71,6 +71,11 @@ func (e *Entry) appendValue(dst []byte) []byte {
 	return fields.AppendUint(fields.AppendUint(fields.AppendInt(dst, e.DueMs), uint64(e.ContentBytes)), uint64(e.HandedOver))
 }
 
+// Layout lists the entry without its content. Each write digests its entry, so that has an encoder of its own.
+func (e *Entry) Layout(c *fields.Codec) {
+	c.Field(e, func(dst []byte, e Entry) []byte { return e.AppendTo(dst) }, ReadEntry)
+}
+
 // ReadEntry decodes the output of Entry.AppendTo.
 func ReadEntry(p *fields.Reader) Entry { return readValue(p, p.Text()) }
 

@@ -96,29 +96,6 @@ func (q *Queue) storesNothing() bool {
 	return q.count == 0 && (k == nil || len(k.trash)+len(k.acks.sets) == 0)
 }
 
-// applyKeptPart applies a validated part that changes only what a queue keeps.
-func (s *State) applyKeptPart(opcode byte, payload []byte, isOwnTerm bool, fx *Effects) {
-	switch id, n, _ := parseQueueNumber(payload); opcode {
-	case partTrashQueue:
-		s.trashQueue(id, mq.Seq(n), isOwnTerm, fx)
-	case partKeepAcks:
-		s.setAckKeeping(id, AckKeeping(min(n, uint64(KeepAcksExactly))), fx)
-	case partEraseAcks:
-		s.eraseAcks(id, int64(n), fx)
-	case partCancelRecall:
-		s.applyCancelRecall(id, n, fx)
-	case partErase:
-		op, _ := parseErase(payload)
-		s.erase(op, fx)
-	case partEraseOldest:
-		op, _ := parseEraseOldest(payload)
-		s.eraseOldest(op, fx)
-	case partRecall:
-		id, r, _ := parseRecall(payload)
-		s.beginRecall(id, r, fx)
-	}
-}
-
 // keepsRemoved reports whether a removal from q keeps its messages.
 func (s *State) keepsRemoved(q *Queue, reason mq.Removal) bool {
 	isConsumed := reason == mq.Acknowledged || reason == mq.AutoAcked

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -12,6 +13,9 @@ import (
 
 // Period is a range of Unix milliseconds, with both ends included.
 type Period struct{ FromMs, ToMs int64 }
+
+// Layout lists the stored fields.
+func (p *Period) Layout(c *fields.Codec) { c.Int(&p.FromMs, &p.ToMs) }
 
 // Since returns the period that begins at a time, and has no end.
 func Since(ms int64) Period { return Period{FromMs: ms, ToMs: math.MaxInt64} }
@@ -28,12 +32,12 @@ const (
 
 // AppendKeepAcks appends a part that sets the AckKeeping of q. DiscardAcks also erases what it has kept.
 func AppendKeepAcks(dst []byte, q mq.QueueID, keeping AckKeeping) []byte {
-	return appendQueueNumber(dst, partKeepAcks, q, uint64(keeping))
+	return appendOp(dst, partKeepAcks, &queueNumber{q, uint64(keeping)})
 }
 
 // AppendEraseAcks appends the erasure of the sets of q that end before a time. A replay loses those that it has not sent.
 func AppendEraseAcks(dst []byte, q mq.QueueID, beforeMs int64) []byte {
-	return appendQueueNumber(dst, partEraseAcks, q, uint64(beforeMs))
+	return appendOp(dst, partEraseAcks, &queueNumber{q, uint64(beforeMs)})
 }
 
 // KeepsAcks reports whether the queue keeps the messages that are acknowledged.

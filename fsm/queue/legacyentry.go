@@ -27,7 +27,7 @@ func checkOlderPart(opcode byte, payload []byte) (err error) {
 	case partDrop:
 		_, _, _, err = parseRange(payload)
 	case partPurge:
-		_, err = parsePurge(payload)
+		_, err = parseOp(partPurgeReady, payload)
 	case partMove, partCancelMove:
 		_, err = parseMove(payload, opcode == partMove)
 	case partStartCounting:
@@ -49,8 +49,8 @@ func (s *State) applyOlderPart(opcode byte, payload []byte, inTerm bool, fx *Eff
 		s.settle(id, first, last, mq.Acknowledged, fx)
 	case partPurge:
 		if inTerm {
-			p, _ := parsePurge(payload)
-			s.purge(p, false, fx)
+			o, _ := parseOp(partPurgeReady, payload)
+			s.purge(o.(*purgeOp), false, fx)
 		}
 	case partMove, partCancelMove:
 		if inTerm {

@@ -2,6 +2,8 @@ package queue
 
 import (
 	"encoding/binary"
+
+	"warren/internal/fields"
 )
 
 // The older snapshot versions, each with what it has added.
@@ -42,7 +44,7 @@ func (s *State) appendHeadWithoutTurns(dst []byte, appendIndex indexAppender) []
 	dst = s.appendNodes(dst, appendRefusedBatch)
 	dst = s.appendQueues(dst, versionRecovery, appendIndex)
 	dst = s.appendClosures(s.appendRelocationState(dst))
-	dst = s.appendRecovery(s.mirror.appendTo(dst))
+	dst = s.appendRecovery(fields.Encode(dst, s.mirrorLayout))
 	return s.appendPartialSizes(s.appendMoves(dst))
 }
 
@@ -80,7 +82,7 @@ func (s *State) restoreOlder(b []byte, version byte) error {
 		b = s.restoreClosures(b)
 	}
 	if version >= versionMirror {
-		s.mirror, b = restoreMirror(b)
+		b = restoreFields(b, s.mirrorLayout)
 	}
 	if version >= versionRecovery {
 		b = s.restoreRecovery(b)

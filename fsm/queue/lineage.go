@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"errors"
-
 	"warren/fsm/lineage"
 	"warren/internal/fields"
 )
@@ -12,16 +10,14 @@ import (
 
 // AppendNameBranch appends a part that names the lineage's last branch, if it needs that.
 func AppendNameBranch(dst []byte, name uint64) []byte {
-	return fields.AppendBytes(append(dst, partNameBranch), fields.AppendUint(nil, name))
+	return appendOp(dst, partNameBranch, &nameBranchOp{name})
 }
 
-func parseNameBranch(payload []byte) (name uint64, _ error) {
-	p := fields.Read(payload)
-	name = p.Uint()
-	if p.Done() != nil || name == 0 {
-		return 0, errors.New("name of a branch is malformed")
-	}
-	return name, nil
+type nameBranchOp struct{ name uint64 }
+
+func (o *nameBranchOp) layout(c *fields.Codec) {
+	c.Uint(&o.name)
+	c.Require(o.name != 0)
 }
 
 // Lineage returns the group's lineage. The result is valid until the next Apply.
@@ -64,26 +60,16 @@ func (s *State) appendImageLineage(dst []byte, complete bool) []byte {
 	case s.lineage.IsEmpty():
 		return dst
 	case complete:
-		return s.lineage.AppendTo(dst)
+		return fields.Encode(dst, s.lineage.Layout)
 	}
-	return s.lineage.LastBranch().AppendTo(dst)
+	return fields.Encode(dst, new(s.lineage.LastBranch()).Layout)
 }
 
-// appendLineage appends the lineage to a snapshot, and for a mirror: bool diverged | received.
-func (s *State) appendLineage(dst []byte) []byte {
-	dst = s.lineage.AppendTo(dst)
-	if s.mirror == nil {
-		return dst
-	}
-	return s.mirror.received.AppendTo(fields.AppendBool(dst, s.mirror.diverged))
-}
-
-// restoreLineage reads the output of appendLineage. It returns nil if b is malformed.
-func (s *State) restoreLineage(b []byte) []byte {
-	p := fields.Read(b)
-	s.lineage = lineage.Read(&p)
+// lineageLayout lists the lineage in a snapshot.
+func (s *State) lineageLayout(c *fields.Codec) {
+	s.lineage.Layout(c)
 	if s.mirror != nil {
-		s.mirror.diverged, s.mirror.received = p.Bool(), lineage.ReadPosition(&p)
+		c.Bool(&s.mirror.diverged)
+		s.mirror.received.Layout(c)
 	}
-	return p.Rest()
 }

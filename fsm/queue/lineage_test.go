@@ -30,7 +30,7 @@ func TestMirrorRefusesARestoredPrimary(t *testing.T) {
 				t.Fatal(err)
 			}
 			step := MirrorStep{Action: MirrorAppend, Round: p.round + 1, Committed: p.committed, Piece: p.primary.NewImages(true).Encode()}
-			p.apply(p.standby, AppendMirrorStep(nil, step.AppendTo(nil)))
+			p.apply(p.standby, AppendMirrorStep(nil, &step))
 			if err := p.standby.Restore(p.standby.AppendTo(nil)); err != nil {
 				t.Fatal(err)
 			}

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"bytes"
 	"errors"
 	"maps"
 	"slices"
@@ -51,32 +50,18 @@ type MirrorStep struct {
 	Piece    []byte
 }
 
-// AppendTo appends the input of ParseMirrorStep.
-func (x *MirrorStep) AppendTo(dst []byte) []byte {
-	for _, n := range [...]uint64{uint64(x.Action), x.Round, x.Committed, x.Number, x.Fence, uint64(len(x.Unusable))} {
-		dst = fields.AppendUint(dst, n)
-	}
-	for _, id := range x.Unusable {
-		dst = fields.AppendUint(dst, uint64(id))
-	}
-	return append(dst, x.Piece...)
+// Layout lists the stored fields.
+func (x *MirrorStep) Layout(c *fields.Codec) {
+	c.UpTo(MirrorReclaim, &x.Action)
+	c.Uint(&x.Round, &x.Committed, &x.Number, &x.Fence)
+	c.Uints(&x.Unusable)
+	c.Rest(&x.Piece)
 }
 
-// ParseMirrorStep decodes a step, which aliases b.
-func ParseMirrorStep(b []byte) (MirrorStep, error) {
-	p := fields.Read(b)
-	x := MirrorStep{Action: MirrorAction(p.UpTo(uint64(MirrorReclaim))), Round: p.Uint(), Committed: p.Uint(), Number: p.Uint(), Fence: p.Uint()}
-	for range p.Count() {
-		x.Unusable = append(x.Unusable, mq.QueueID(p.Uint()))
-	}
-	x.Piece = p.Rest()
-	return x, p.Err()
-}
+func (x *MirrorStep) layout(c *fields.Codec) { x.Layout(c) }
 
-// AppendMirrorStep appends an encoded step as a part. It must be the last part of its entry.
-func AppendMirrorStep(dst, step []byte) []byte {
-	return fields.AppendBytes(append(dst, partMirror), step)
-}
+// AppendMirrorStep appends a step as a part. It must be the last part of its entry.
+func AppendMirrorStep(dst []byte, x *MirrorStep) []byte { return appendOp(dst, partMirror, x) }
 
 // MirrorEffects are the Effects that only a MirrorStep has. They precede Effects.Settled.
 type MirrorEffects struct {
@@ -230,41 +215,17 @@ func (m *mirror) digest() uint64 {
 	return mix(mix(mix(h, uint64(len(m.partial))), uint64(len(m.images))), uint64(len(m.uncommitted)))
 }
 
-// appendTo appends whether there is a mirror, and if so:
-//
-//	bool passive | bool failed | uvarint fence | uvarint round | uvarint pieces | bytes partial | bytes images
-//	uvarint n, each: uvarint queue | uvarint first | bool created
-func (m *mirror) appendTo(dst []byte) []byte {
-	dst = fields.AppendBool(dst, m != nil)
-	if m == nil {
-		return dst
-	}
-	dst = fields.AppendBool(fields.AppendBool(dst, m.passive), m.failed)
-	dst = fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, m.fence), m.round), m.pieces)
-	dst = fields.AppendBytes(fields.AppendBytes(dst, m.partial), m.images)
-	dst = fields.AppendUint(dst, uint64(len(m.uncommitted)))
-	for _, id := range slices.Sorted(maps.Keys(m.uncommitted)) {
-		u := m.uncommitted[id]
-		dst = fields.AppendBool(fields.AppendUint(fields.AppendUint(dst, uint64(id)), uint64(u.first)), u.createdQueue)
-	}
-	return dst
-}
+// mirrorLayout lists the mirror in a snapshot, if there is one.
+func (s *State) mirrorLayout(c *fields.Codec) { c.Pointer(&s.mirror, (*mirror).layout) }
 
-// restoreMirror reads the output of appendTo. rest is nil if b is malformed.
-func restoreMirror(b []byte) (m *mirror, rest []byte) {
-	p := fields.Read(b)
-	if !p.Bool() {
-		return nil, p.Rest()
-	}
-	m = &mirror{passive: p.Bool(), failed: p.Bool(), fence: p.Uint(), round: p.Uint(), pieces: p.Uint()}
-	m.partial, m.images = bytes.Clone(p.Bytes()), bytes.Clone(p.Bytes())
-	m.uncommitted = map[mq.QueueID]uncommitted{}
-	for range p.Count() {
-		id := mq.QueueID(p.Uint())
-		m.uncommitted[id] = uncommitted{first: mq.Seq(p.Uint()), createdQueue: p.Bool()}
-	}
-	if p.Err() != nil || uint64(len(m.partial)) > recordSize(m.partial) {
-		return nil, nil
-	}
-	return m, p.Rest()
+func (m *mirror) layout(c *fields.Codec) {
+	c.Bool(&m.passive, &m.failed)
+	c.Uint(&m.fence, &m.round, &m.pieces)
+	c.OwnBytes(&m.partial, &m.images)
+	c.Require(uint64(len(m.partial)) <= recordSize(m.partial))
+
+	c.SortedMap(&m.uncommitted, func(u *uncommitted, c *fields.Codec) {
+		c.Uint(&u.first)
+		c.Bool(&u.createdQueue)
+	})
 }

@@ -59,7 +59,7 @@ func (p *mirrorPair) step(x MirrorStep) {
 	p.t.Helper()
 	x.Round, x.Committed = p.round, p.committed
 	for range 2 {
-		p.apply(p.standby, AppendMirrorStep(nil, x.AppendTo(nil)))
+		p.apply(p.standby, AppendMirrorStep(nil, &x))
 	}
 	digest := p.standby.Digest()
 	if err := errors.Join(p.standby.CheckMirrorStep(&x), p.standby.Audit(), p.standby.Restore(p.standby.AppendTo(nil))); err != nil {
@@ -196,7 +196,7 @@ func TestMirrorIgnoresBatchesFromBeforeItsPromotion(t *testing.T) {
 		t.Error("a passive group has applied a batch")
 	}
 	p.activate(MirrorPromote)
-	p.apply(p.standby, AppendMirrorStep(nil, (&MirrorStep{Action: MirrorClear, Round: 1}).AppendTo(nil)))
+	p.apply(p.standby, AppendMirrorStep(nil, &MirrorStep{Action: MirrorClear, Round: 1}))
 	if settles(9) || p.standby.Queue(1).Count() != 1 {
 		t.Error("a late batch or step has had an effect")
 	}
@@ -254,7 +254,7 @@ func TestDamagedRecordsLeaveAMirrorRestorable(t *testing.T) {
 		damaged := bytes.Clone(records)
 		damaged[i] ^= 0x81
 		p.standby, p.round, p.committed = New(), 1, 1
-		p.apply(p.standby, AppendMirrorStep(nil, (&MirrorStep{Action: MirrorAppend, Round: 1, Piece: damaged}).AppendTo(nil)))
+		p.apply(p.standby, AppendMirrorStep(nil, &MirrorStep{Action: MirrorAppend, Round: 1, Piece: damaged}))
 		p.activate(MirrorPromote)
 	}
 }

@@ -1,9 +1,6 @@
 package queue
 
 import (
-	"maps"
-	"slices"
-
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -38,30 +35,9 @@ func (s *State) dropSalvagedKept(id mq.QueueID, fx *Effects) {
 	}
 }
 
-// appendKeptSeqs appends to a snapshot, if there is a mirror: uvarint n, each: uvarint queue | seqs
-func (m *mirror) appendKeptSeqs(dst []byte) []byte {
-	if m == nil {
-		return dst
+// keptSeqsLayout lists nothing if m is nil.
+func (m *mirror) keptSeqsLayout(c *fields.Codec) {
+	if m != nil {
+		c.SortedMap(&m.keptSeqs, func(s *SeqSet, c *fields.Codec) { s.layout(c, seqMax/2) })
 	}
-
-	dst = fields.AppendUint(dst, uint64(len(m.keptSeqs)))
-	for _, id := range slices.Sorted(maps.Keys(m.keptSeqs)) {
-		dst = m.keptSeqs[id].appendTo(fields.AppendUint(dst, uint64(id)))
-	}
-	return dst
-}
-
-// restoreKeptSeqs reads the output of appendKeptSeqs. It returns nil if b is malformed.
-func (m *mirror) restoreKeptSeqs(b []byte) []byte {
-	if m == nil {
-		return b
-	}
-
-	p := fields.Read(b)
-	m.keptSeqs = map[mq.QueueID]SeqSet{}
-	for range p.Count() {
-		id := mq.QueueID(p.Uint())
-		m.keptSeqs[id] = readSeqSet(&p, seqMax/2)
-	}
-	return p.Rest()
 }

@@ -100,7 +100,7 @@ func TestPatchOfAnotherBaseFailsItsRound(t *testing.T) {
 			list.change(p, 1500)
 			images, _ := p.beginRound()
 			step := MirrorStep{Action: MirrorAppend, Round: p.round, Committed: held, Piece: images}
-			p.apply(p.standby, AppendMirrorStep(nil, step.AppendTo(nil)))
+			p.apply(p.standby, AppendMirrorStep(nil, &step))
 			if p.standby.CheckMirrorStep(&step) == nil {
 				t.Fatal("the patch was accepted")
 			}
@@ -121,7 +121,7 @@ func TestPatchedKeysAreIndexedAtTheActivation(t *testing.T) {
 		{Action: MirrorPruneCommitted, Round: p.round},
 		{Action: MirrorSalvage, Round: p.round + 1},
 	} {
-		p.apply(p.standby, AppendMirrorStep(nil, step.AppendTo(nil)))
+		p.apply(p.standby, AppendMirrorStep(nil, &step))
 		restored := New()
 		if err := restored.Restore(p.standby.AppendTo(nil)); err != nil || restored.Digest() != p.standby.Digest() {
 			t.Fatalf("after action %d, the snapshot differs: %v", step.Action, err)

@@ -87,7 +87,7 @@ func (im *Images) AddDeleted(id mq.QueueID) {
 func (im *Images) Add(q *Queue, command mq.Content) {
 	var closure []byte
 	if q.isClosed() {
-		closure = q.Closure().appendTo(nil)
+		closure = fields.Encode(nil, q.Closure().layout)
 	}
 	head := fields.AppendUint(fields.AppendBytes(make([]byte, 0, 64), command), q.Attempt())
 	head = fields.AppendBytes(append(head, byte(q.phase)), closure)
@@ -145,7 +145,7 @@ func parseImage(record []byte) (x image, ok bool) {
 	case recordGroup:
 		x.complete, x.sourceID, x.lastTicket = p.Bool(), p.Uint(), Ticket(p.Uint())
 		if p.More() {
-			x.lineage = lineage.Read(&p)
+			p.Decode(x.lineage.Layout)
 		}
 	case recordDeleted:
 		x.id = mq.QueueID(p.Uint())
@@ -190,7 +190,8 @@ func (x *image) decodeQueue() *Queue {
 		q.ensureExtra().attempt, q.phase = x.attempt, x.phase
 	}
 	if len(x.closure) > 0 {
-		closure, rest := parseClosure(x.closure)
+		var closure Closure
+		rest := restoreFields(x.closure, closure.layout)
 		if rest == nil {
 			return nil
 		}

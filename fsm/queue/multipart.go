@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"math"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -160,19 +162,17 @@ func (n *homeNode) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard 
 // AppendDiscardPartial appends a part that discards the partial message and the open transactions of an
 // incarnation that has ended. It affects only that incarnation, so it may be proposed late or twice.
 func AppendDiscardPartial(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
-	dst = append(dst, partDiscardPartial)
-	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))
-	dst = binary.AppendUvarint(dst, uint64(node))
-	return binary.AppendUvarint(dst, uint64(incarnation))
+	return appendOp(dst, partDiscardPartial, &discardPartialOp{node, incarnation})
 }
 
-func parseDiscardPartial(b []byte) (node uint32, incarnation mq.IncarnationID, err error) {
-	number, b := uvarint(b)
-	id, b := uvarint(b)
-	if b == nil || len(b) != 0 || number > 1<<32-1 {
-		return 0, 0, errors.New("end of what is staged is malformed")
-	}
-	return uint32(number), mq.IncarnationID(id), nil
+type discardPartialOp struct {
+	node        uint32
+	incarnation mq.IncarnationID
+}
+
+func (o *discardPartialOp) layout(c *fields.Codec) {
+	c.UpTo(math.MaxUint32, &o.node)
+	c.Uint(&o.incarnation)
 }
 
 func (s *State) discardPartial(number uint32, incarnation mq.IncarnationID) {

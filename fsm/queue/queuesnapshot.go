@@ -25,7 +25,7 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	dst = binary.AppendUvarint(dst, q.RequiredView())
 	dst = binary.AppendUvarint(dst, q.Epoch())
 	dst = binary.AppendUvarint(dst, uint64(q.promotedAt()))
-	dst = q.Stamps().AppendTo(dst)
+	dst = fields.Encode(dst, new(q.Stamps()).Layout)
 	if version == snapshotVersion {
 		dst = q.appendKept(q.Marks().appendRanks(dst))
 	}

@@ -27,39 +27,32 @@ type Recall struct {
 // AppendRecall appends the start of a recall. It has no effect if the queue has one in progress, or if its latest
 // one has the same ID.
 func AppendRecall(dst []byte, q mq.QueueID, r *Recall) []byte {
-	return fields.AppendBytes(append(dst, partRecall), r.appendTo(fields.AppendUint(nil, uint64(q))))
+	return appendOp(dst, partRecall, &recallOp{q, *r})
 }
 
 // AppendCancelRecall appends the end of the recall with an ID. The messages that have not arrived stay kept.
 func AppendCancelRecall(dst []byte, q mq.QueueID, id uint64) []byte {
-	return appendQueueNumber(dst, partCancelRecall, q, id)
+	return appendOp(dst, partCancelRecall, &queueNumber{q, id})
 }
 
-func (r *Recall) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(fields.AppendBool(fields.AppendUint(dst, r.ID), r.IsReplay), uint64(r.Entry))
-	dst = fields.AppendInt(fields.AppendInt(dst, r.Period.FromMs), r.Period.ToMs)
-	return fields.AppendUint(fields.AppendUint(fields.AppendBytes(dst, r.Address), r.Total), r.Sent)
+func (r *Recall) layout(c *fields.Codec) {
+	c.Uint(&r.ID)
+	c.Bool(&r.IsReplay)
+	c.Uint(&r.Entry)
+	r.Period.Layout(c)
+	c.OwnBytes(&r.Address)
+	c.Uint(&r.Total, &r.Sent)
 }
 
-func readRecall(p *fields.Reader) *Recall {
-	return &Recall{
-		ID:       p.Uint(),
-		IsReplay: p.Bool(),
-		Entry:    mq.TrashID(p.Uint()),
-		Period:   Period{FromMs: p.Int(), ToMs: p.Int()},
-		Address:  bytes.Clone(p.Bytes()),
-		Total:    p.Uint(),
-		Sent:     p.Uint(),
-	}
+type recallOp struct {
+	queue mq.QueueID
+	Recall
 }
 
-func parseRecall(b []byte) (mq.QueueID, *Recall, error) {
-	p := fields.Read(b)
-	id, r := mq.QueueID(p.Uint()), readRecall(&p)
-	if p.Done() != nil || len(r.Address) == 0 {
-		return 0, nil, errTrash
-	}
-	return id, r, nil
+func (o *recallOp) layout(c *fields.Codec) {
+	c.Uint(&o.queue)
+	o.Recall.layout(c)
+	c.Require(len(o.Address) > 0)
 }
 
 // LatestRecall returns the recall that is in progress or has ended last. It returns nil if there is none, or if the
@@ -210,7 +203,7 @@ func (k *kept) appendRecall(dst []byte) []byte {
 		return dst
 	}
 
-	dst = fields.AppendBool(k.recall.appendTo(dst), k.recallQueue != nil)
+	dst = fields.AppendBool(fields.Encode(dst, k.recall.layout), k.recallQueue != nil)
 	if k.recallQueue == nil {
 		return dst
 	}
@@ -223,7 +216,8 @@ func (q *Queue) restoreRecall(p *fields.Reader) {
 	if !p.Bool() {
 		return
 	}
-	k.recall = readRecall(p)
+	k.recall = &Recall{}
+	p.Decode(k.recall.layout)
 	if !p.Bool() {
 		return
 	}

@@ -24,7 +24,7 @@ func RecurringTrashing(q mq.QueueID, cause Cause, author, address string) *Trash
 	t := &Trashing{Cause: cause, Author: author, Address: address}
 
 	hash := fnv.New64a()
-	hash.Write(t.AppendTo(fields.AppendUint(nil, uint64(q))))
+	hash.Write(fields.Encode(fields.AppendUint(nil, uint64(q)), t.Layout))
 	t.Entry = mq.TrashIDOf(hash.Sum64())
 	return t
 }
@@ -37,8 +37,7 @@ func (set *TrashedSet) HasRemovalsBefore(ms int64) bool {
 // AppendEraseOldest appends the erasure of the messages that joined a recurring set before a time. It leaves those that
 // are being undone.
 func AppendEraseOldest(dst []byte, q mq.QueueID, entry mq.TrashID, beforeMs int64) []byte {
-	payload := fields.AppendUint(fields.AppendUint(nil, uint64(q)), uint64(entry))
-	return fields.AppendBytes(append(dst, partEraseOldest), fields.AppendInt(payload, beforeMs))
+	return appendOp(dst, partEraseOldest, &eraseOldestOp{q, entry, beforeMs})
 }
 
 type eraseOldestOp struct {
@@ -47,13 +46,10 @@ type eraseOldestOp struct {
 	beforeMs int64
 }
 
-func parseEraseOldest(b []byte) (eraseOldestOp, error) {
-	p := fields.Read(b)
-	op := eraseOldestOp{queue: mq.QueueID(p.Uint()), entry: mq.TrashID(p.Uint()), beforeMs: p.Int()}
-	if p.Done() != nil {
-		return op, errTrash
-	}
-	return op, nil
+func (o *eraseOldestOp) layout(c *fields.Codec) {
+	c.Uint(&o.queue)
+	c.Uint(&o.entry)
+	c.Int(&o.beforeMs)
 }
 
 func (s *State) eraseOldest(op eraseOldestOp, fx *Effects) {

@@ -1,11 +1,6 @@
 package queue
 
-import (
-	"encoding/binary"
-	"errors"
-
-	"warren/mq"
-)
+import "warren/mq"
 
 // The metadata log and this log are not ordered against each other, so a leader's View can lack an acknowledged
 // change to a queue, such as its pause. The change is therefore followed by its metadata index in this log. Every
@@ -16,17 +11,7 @@ import (
 
 // AppendRequireView appends an operation that raises RequiredView of q to at least index.
 func AppendRequireView(dst []byte, q mq.QueueID, index uint64) []byte {
-	dst = binary.AppendUvarint(append(dst, partRequireView), uint64(uvarintLen(uint64(q))+uvarintLen(index)))
-	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), index)
-}
-
-func parseRequireView(b []byte) (mq.QueueID, uint64, error) {
-	q, b := uvarint(b)
-	index, b := uvarint(b)
-	if b == nil || len(b) != 0 || index == 0 {
-		return 0, 0, errors.New("required metadata index is malformed")
-	}
-	return mq.QueueID(q), index, nil
+	return appendOp(dst, partRequireView, &queueNumber{q, index})
 }
 
 // RequiredView returns the lowest index of a View by which a leader may deliver from the queue.

@@ -61,6 +61,11 @@ func (s SeqSet) digest() uint64 { return mix(s.count, uint64(crc32.Checksum(s.en
 
 func (s SeqSet) appendTo(dst []byte) []byte { return fields.AppendBytes(dst, s.encoded) }
 
+func (s *SeqSet) layout(c *fields.Codec, limit mq.Seq) {
+	encode := func(dst []byte, s SeqSet) []byte { return s.appendTo(dst) }
+	c.Field(s, encode, func(p *fields.Reader) SeqSet { return readSeqSet(p, limit) })
+}
+
 // readSeqSet reads the output of appendTo. It fails p if a seq exceeds limit.
 func readSeqSet(p *fields.Reader, limit mq.Seq) SeqSet {
 	var runs []Range

@@ -7,6 +7,7 @@ import (
 	"hash/crc64"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -95,8 +96,8 @@ func (s *State) appendHead(dst []byte, appendIndex indexAppender) []byte {
 	dst = s.appendNodes(dst, appendRefusedBatch)
 	dst = s.appendQueues(dst, snapshotVersion, appendIndex)
 	dst = s.appendClosures(s.appendRelocationState(dst))
-	dst = s.appendRecovery(s.mirror.appendTo(dst))
-	dst = s.mirror.appendKeptSeqs(dst)
+	dst = s.appendRecovery(fields.Encode(dst, s.mirrorLayout))
+	dst = fields.Encode(dst, s.mirror.keptSeqsLayout)
 	return s.appendPartialSizes(s.appendMoves(dst))
 }
 
@@ -132,8 +133,8 @@ func (s *State) appendQueues(dst []byte, version byte, appendIndex indexAppender
 }
 
 func (s *State) appendRecovery(dst []byte) []byte {
-	dst = s.appendLineage(dst)
-	dst = s.terms.AppendTo(s.dependencies.AppendTo(dst))
+	dst = fields.Encode(dst, s.lineageLayout)
+	dst = fields.Encode(dst, s.dependenciesLayout)
 	return s.mirror.appendBases(dst)
 }
 
@@ -179,8 +180,8 @@ func restore(b []byte) (*State, error) {
 		return nil, err
 	}
 
-	s.mirror, b = restoreMirror(s.restoreClosures(b))
-	b = s.mirror.restoreKeptSeqs(s.restoreRecovery(b))
+	b = restoreFields(s.restoreClosures(b), s.mirrorLayout)
+	b = restoreFields(s.restoreRecovery(b), s.mirror.keptSeqsLayout)
 	if b, err = s.restoreMoves(b); err != nil {
 		return nil, err
 	}
@@ -236,5 +237,7 @@ func (s *State) restoreQueues(b []byte, version byte) ([]byte, error) {
 }
 
 func (s *State) restoreRecovery(b []byte) []byte {
-	return s.mirror.restoreBases(s.restoreDependencies(s.restoreLineage(b)))
+	b = restoreFields(b, s.lineageLayout)
+	b = restoreFields(b, s.dependenciesLayout)
+	return s.mirror.restoreBases(b)
 }

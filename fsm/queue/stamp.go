@@ -41,28 +41,15 @@ func (s Stamps) Of(seq mq.Seq) uint32 {
 	return s[i].Stamp
 }
 
-// AppendTo appends the input of ReadStamps.
-func (s Stamps) AppendTo(dst []byte) []byte {
-	dst = fields.AppendUint(dst, uint64(len(s)))
-	for _, r := range s {
-		dst = fields.AppendUint(fields.AppendUint(dst, uint64(r.First)), uint64(r.Last))
-		dst = fields.AppendUint(dst, uint64(r.Stamp))
-	}
-	return dst
-}
-
-// ReadStamps decodes the output of AppendTo.
-func ReadStamps(p *fields.Reader) (s Stamps) {
+// Layout lists the stored fields.
+func (s *Stamps) Layout(c *fields.Codec) {
 	previous := mq.Seq(0)
-	for range p.Count() {
-		r := StampedRange{First: mq.Seq(p.Uint()), Last: mq.Seq(p.UpTo(seqMax)), Stamp: uint32(p.UpTo(math.MaxUint32))}
-		if r.First <= previous || r.Last < r.First {
-			p.Fail()
-			return nil
-		}
-		s, previous = append(s, r), r.Last
-	}
-	return s
+	c.List(s, func(r *StampedRange, c *fields.Codec) {
+		c.UpTo(seqMax, &r.First, &r.Last)
+		c.UpTo(math.MaxUint32, &r.Stamp)
+		c.Require(previous < r.First && r.First <= r.Last)
+		previous = r.Last
+	})
 }
 
 // AppendStamp appends a part that stamps the messages in the rest of its entry.
@@ -109,15 +96,12 @@ func (q *Queue) stampLast(stamp uint32) {
 
 // restoreStamps reads the stamps in a snapshot. It returns nil if b is malformed.
 func (q *Queue) restoreStamps(b []byte) []byte {
-	p := fields.Read(b)
-	stamps := ReadStamps(&p)
-	if p.Err() != nil {
-		return nil
-	}
+	var stamps Stamps
+	b = restoreFields(b, stamps.Layout)
 	if len(stamps) > 0 {
 		q.stamps = &stamps
 	}
-	return p.Rest()
+	return b
 }
 
 // imageVersion returns the snapshot version of the queue's image.

@@ -83,15 +83,6 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			continue
 		}
 		switch opcode {
-		case partMirror:
-			step, _ := ParseMirrorStep(payload)
-			s.applyMirrorStep(&step, fx)
-		case partDependencies:
-			set, _ := parseDependencies(payload)
-			s.applyDependencies(set, term, EntryTime(entry))
-		case partNameBranch:
-			name, _ := parseNameBranch(payload)
-			s.nameBranch(name, term)
 		case partTypedBatch:
 			s.startCounting()
 			s.applyBatch(opcode, payload, fx)
@@ -110,15 +101,6 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if op, _ := parseHandover(payload); decidedTerm == term {
 				s.applyHandover(&op, term, fx)
 			}
-		case partPurgeReady:
-			if decidedTerm == term {
-				p, _ := parsePurge(payload)
-				s.purge(p, true, fx)
-			}
-		case partClose:
-			if op, _ := parseClose(payload); decidedTerm == term {
-				s.close(&op, fx)
-			}
 		case partReserve, partReserveRanks:
 			id, marks, _ := parseMarks(opcode, payload)
 			s.reserve(id, marks, fx)
@@ -126,38 +108,26 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if id, marks, _ := parseMarks(opcode, payload); decidedTerm == term {
 				s.unreserve(id, marks)
 			}
-		case partEpoch:
-			id, epoch, _ := parseQueueNumber(payload)
-			s.raiseEpoch(id, epoch)
-		case partRequireView:
-			id, index, _ := parseRequireView(payload)
-			s.requireView(id, index)
 		case partReturn, partReturnDelayed:
 			s.countReturns(payload, opcode == partReturnDelayed, fx)
 		case partAnnotate:
 			s.startCounting()
 			s.annotateReturns(payload)
-		case partDelete:
-			id, _ := parseDelete(payload)
-			s.delete(id, fx)
-		case partDiscardPartial:
-			number, incarnation, _ := parseDiscardPartial(payload)
-			s.discardPartial(number, incarnation)
-			s.rollBackAll(incarnation, fx)
 		case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
 			if Step(opcode) != StepFreeze || decidedTerm == term {
 				s.applyRelocationStep(Step(opcode), payload, fx)
 			}
-		case partTrash:
-			op, _ := parseTrash(payload)
-			s.beginTrashing(op, decidedTerm == term)
-			continue // it applies to the next part
-		case partTrashQueue, partErase, partEraseOldest, partKeepAcks, partEraseAcks, partRecall, partCancelRecall:
-			s.applyKeptPart(opcode, payload, decidedTerm == term, fx)
 		default:
-			s.applyOlderPart(opcode, payload, decidedTerm == term, fx)
+			if o, _ := parseOp(opcode, payload); o != nil {
+				s.applyOp(o, term, decidedTerm == term, fx)
+			} else {
+				s.applyOlderPart(opcode, payload, decidedTerm == term, fx)
+			}
 		}
 
+		if opcode == partTrash {
+			continue // it applies to the next part
+		}
 		if s.nextRemoval.Queue != 0 {
 			s.finishTrashing(fx)
 		}
@@ -392,7 +362,7 @@ func (s *State) settle(id mq.QueueID, first, last mq.Seq, reason mq.Removal, fx 
 	}
 }
 
-func (s *State) purge(p purge, keepHandovers bool, fx *Effects) {
+func (s *State) purge(p *purgeOp, keepHandovers bool, fx *Effects) {
 	result := Purged{Queue: p.queue, Token: p.token}
 	if q := s.mutableQueue(p.queue); q != nil {
 		countBefore := q.count
@@ -404,9 +374,7 @@ func (s *State) purge(p purge, keepHandovers bool, fx *Effects) {
 		for _, r := range ranges {
 			for r.Last = min(r.Last, p.upTo); r.First <= r.Last; {
 				for keptSeq < r.First && len(except) > 0 {
-					var distance uint64
-					distance, except = uvarint(except)
-					keptSeq += mq.Seq(distance)
+					keptSeq, except = except[0], except[1:]
 				}
 				last := r.Last
 				if keptSeq >= r.First {

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"errors"
 	"hash/crc32"
 	"iter"
 	"math"
@@ -76,57 +75,36 @@ type trashOp struct {
 // AppendTrash appends a part that puts the messages into the trash that the next part removes from q. Removals with
 // the same Entry join one set.
 func AppendTrash(dst []byte, q mq.QueueID, t *Trashing) []byte {
-	return fields.AppendBytes(append(dst, partTrash), t.AppendTo(fields.AppendUint(nil, uint64(q))))
+	return appendOp(dst, partTrash, &trashOp{q, *t})
 }
 
 // AppendTrashQueue appends the removal of a deleted queue's messages to the trash, except for those whose handover has
 // begun. It closes the queue, and erases its acknowledged messages. A queue that then stores nothing is deleted.
 // delivered is as in Trashing.
 func AppendTrashQueue(dst []byte, q mq.QueueID, delivered mq.Seq) []byte {
-	return appendQueueNumber(dst, partTrashQueue, q, uint64(delivered))
+	return appendOp(dst, partTrashQueue, &queueNumber{q, uint64(delivered)})
 }
 
 // AppendErase appends the erasure of a set. A set that is being undone is left alone, unless stopsUndo is set.
 func AppendErase(dst []byte, q mq.QueueID, entry mq.TrashID, stopsUndo bool) []byte {
-	payload := fields.AppendUint(fields.AppendUint(nil, uint64(q)), uint64(entry))
-	return fields.AppendBytes(append(dst, partErase), fields.AppendBool(payload, stopsUndo))
+	return appendOp(dst, partErase, &eraseOp{q, entry, stopsUndo})
 }
 
-// AppendTo appends the input of ReadTrashing.
-func (t *Trashing) AppendTo(dst []byte) []byte {
-	dst = append(fields.AppendUint(fields.AppendUint(dst, uint64(t.Entry)), uint64(t.Delivered)), byte(t.Cause))
-	dst = fields.AppendUint(fields.AppendString(fields.AppendString(dst, t.Author), t.Policy), uint64(t.MeanBytes))
+// Layout lists the stored fields.
+func (t *Trashing) Layout(c *fields.Codec) {
+	c.Uint(&t.Entry)
+	c.Uint(&t.Delivered)
+	c.UpTo(ByNoRoom, &t.Cause)
+	c.Text(&t.Author, &t.Policy)
+	c.UpTo(math.MaxUint32, &t.MeanBytes)
 	if t.Cause.Recurs() {
-		dst = fields.AppendString(dst, t.Address)
+		c.Text(&t.Address)
 	}
-	return dst
 }
 
-// ReadTrashing decodes a Trashing that does not alias p.
-func ReadTrashing(p *fields.Reader) Trashing {
-	t := Trashing{
-		Entry:     mq.TrashID(p.Uint()),
-		Delivered: mq.Seq(p.Uint()),
-		Cause:     Cause(p.UpTo(uint64(ByNoRoom))),
-		Author:    p.Text(),
-		Policy:    p.Text(),
-		MeanBytes: uint32(p.UpTo(math.MaxUint32)),
-	}
-	if t.Cause.Recurs() {
-		t.Address = p.Text()
-	}
-	return t
-}
-
-var errTrash = errors.New("operation on kept messages is malformed")
-
-func parseTrash(b []byte) (trashOp, error) {
-	p := fields.Read(b)
-	op := trashOp{Queue: mq.QueueID(p.Uint()), Trashing: ReadTrashing(&p)}
-	if p.Done() != nil {
-		return op, errTrash
-	}
-	return op, nil
+func (o *trashOp) layout(c *fields.Codec) {
+	c.Uint(&o.Queue)
+	o.Trashing.Layout(c)
 }
 
 type eraseOp struct {
@@ -135,13 +113,10 @@ type eraseOp struct {
 	stopsUndo bool
 }
 
-func parseErase(b []byte) (eraseOp, error) {
-	p := fields.Read(b)
-	op := eraseOp{queue: mq.QueueID(p.Uint()), entry: mq.TrashID(p.Uint()), stopsUndo: p.Bool()}
-	if p.Done() != nil {
-		return op, errTrash
-	}
-	return op, nil
+func (o *eraseOp) layout(c *fields.Codec) {
+	c.Uint(&o.queue)
+	c.Uint(&o.entry)
+	c.Bool(&o.stopsUndo)
 }
 
 // beginTrashing makes the next removals from a queue go to the trash, until finishTrashing.
@@ -352,7 +327,7 @@ func (set *TrashedSet) appendTo(dst []byte) []byte {
 
 // appendHead appends all but the timedSets, which have an incremental digest.
 func (set *TrashedSet) appendHead(dst []byte) []byte {
-	dst = fields.AppendInt(set.Trashing.AppendTo(dst), set.AtMs)
+	dst = fields.AppendInt(fields.Encode(dst, set.Trashing.Layout), set.AtMs)
 	if set.Cause.Recurs() {
 		return fields.AppendInt(dst, set.SinceMs)
 	}
@@ -360,7 +335,9 @@ func (set *TrashedSet) appendHead(dst []byte) []byte {
 }
 
 func readTrashedSet(p *fields.Reader, lastSeq mq.Seq) TrashedSet {
-	set := TrashedSet{Trashing: ReadTrashing(p), AtMs: p.Int()}
+	var set TrashedSet
+	p.Decode(set.Trashing.Layout)
+	set.AtMs = p.Int()
 	if set.Cause.Recurs() {
 		set.SinceMs = p.Int()
 		set.recurring.read(p, lastSeq)

@@ -67,7 +67,7 @@ func RaiseOffset(name string, offset uint64) mq.Content {
 
 // Configure returns the command that sets the Config of later chunks.
 func Configure(c Config) mq.Content {
-	return append(fields.AppendUint(beginCommand(nil, commandConfigure), uint64(c.SegmentBytes)), c.FilterBytes)
+	return fields.Encode(beginCommand(nil, commandConfigure), c.layout)
 }
 
 // Trim returns the command that removes the sealed segments whose offsets are all below first.
@@ -92,7 +92,8 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 			return nil
 		}
 	case commandConfigure:
-		if c := readConfig(&p); p.Done() == nil {
+		var c Config
+		if fields.DecodeAll(p.Rest(), c.layout) == nil {
 			s.ensureStream(id).config = c
 			return nil
 		}
@@ -129,8 +130,9 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 	return errCommand
 }
 
-func readConfig(p *fields.Reader) Config {
-	return Config{SegmentBytes: int64(p.UpTo(SegmentBytesMax)), FilterBytes: p.Byte()}
+func (cfg *Config) layout(c *fields.Codec) {
+	c.UpTo(SegmentBytesMax, &cfg.SegmentBytes)
+	c.Byte(&cfg.FilterBytes)
 }
 
 // eachEntry calls f for the entries of a publish, and reports whether all are well formed.

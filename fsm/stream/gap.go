@@ -69,24 +69,17 @@ func (st *Stream) endsInGap() bool { return st.lastGap != nil && st.lastGap.To =
 
 func (st *Stream) hasGaps() bool { return st.lastGap != nil || st.resumeOffset != 0 }
 
-func (st *Stream) appendGaps(dst []byte) []byte {
-	return AppendGaps(fields.AppendUint(dst, st.resumeOffset), st.lastGap)
+func (st *Stream) gapsLayout(c *fields.Codec) {
+	c.Uint(&st.resumeOffset)
+	GapsLayout(&st.lastGap, c)
 }
 
-func (st *Stream) restoreGaps(p *fields.Reader) { st.resumeOffset, st.lastGap = p.Uint(), ReadGaps(p) }
-
-// AppendGaps appends a list of gaps, newest first: { bool true | from | to }* | bool false
-func AppendGaps(dst []byte, last *mq.StreamGap) []byte {
-	for g := last; g != nil; g = g.Earlier {
-		dst = appendUints(fields.AppendBool(dst, true), g.From, g.To)
+// GapsLayout lists a gap and the earlier ones.
+func GapsLayout(last **mq.StreamGap, c *fields.Codec) {
+	for link := last; ; link = &(*link).Earlier {
+		c.Pointer(link, func(g *mq.StreamGap, c *fields.Codec) { c.Uint(&g.From, &g.To) })
+		if *link == nil {
+			return
+		}
 	}
-	return fields.AppendBool(dst, false)
-}
-
-// ReadGaps reads the output of AppendGaps.
-func ReadGaps(p *fields.Reader) (last *mq.StreamGap) {
-	for link := &last; p.Bool(); link = &(*link).Earlier {
-		*link = &mq.StreamGap{From: p.Uint(), To: p.Uint()}
-	}
-	return last
 }

@@ -12,6 +12,9 @@ type ImportProgress struct {
 	Next   uint64 // the stream's next offset after the last imported part
 }
 
+// Layout lists the stored fields.
+func (p *ImportProgress) Layout(c *fields.Codec) { c.Uint(&p.Source, &p.Steps, &p.Next) }
+
 // Import returns the command that restores one part of a backup, reusing buf. A stream ignores the command
 // unless the part is the next one in sequence, so the sender must read the outcome from
 // Stream.ImportProgress.

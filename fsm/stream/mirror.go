@@ -21,19 +21,43 @@ func stagingID(id mq.QueueID) mq.QueueID { return id.TransactionQueue() }
 // BeginStageCommand begins the command that stages a chunk, reusing buf. The caller appends the chunk.
 func BeginStageCommand(buf []byte) []byte { return beginCommand(buf, commandStage) }
 
+// mirrorHead begins a MirrorCommand. The stream's names follow, and its gaps if it has any.
+type mirrorHead struct {
+	next, first uint64
+	config      Config
+	progress    ImportProgress
+}
+
+func (h *mirrorHead) layout(c *fields.Codec) {
+	c.Uint(&h.next, &h.first)
+	h.config.layout(c)
+	h.progress.Layout(c)
+}
+
+// readMirrorHead fails if a command is no MirrorCommand.
+func readMirrorHead(command mq.Content) (h mirrorHead, ok bool) {
+	p := fields.Read(command.Body())
+	kind := p.Byte()
+	p.Decode(h.layout)
+	return h, kind == commandMirror && p.Err() == nil
+}
+
+func (st *Stream) namesLayout(c *fields.Codec) {
+	st.publishers.layout(c)
+	st.offsets.layout(c)
+}
+
 // MirrorCommand returns the command that commits a standby's staged chunks, and gives its stream the other
-// state of st:
-//
-//	next | first | segment bytes | u8 filter bytes | imported: source | steps | next | publishers | offsets
-//	| gaps, if it has any
+// state of st.
 func (st *Stream) MirrorCommand() mq.Content {
-	b := appendUints(beginCommand(nil, commandMirror), st.nextOffset, st.Stats().First, uint64(st.config.SegmentBytes))
-	b = appendUints(append(b, st.config.FilterBytes), st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
-	b = st.offsets.appendTo(st.publishers.appendTo(b))
-	if st.hasGaps() {
-		b = st.appendGaps(b)
-	}
-	return b
+	head := mirrorHead{next: st.nextOffset, first: st.Stats().First, config: st.config, progress: st.importProgress}
+	return fields.Encode(beginCommand(nil, commandMirror), func(c *fields.Codec) {
+		head.layout(c)
+		st.namesLayout(c)
+		if st.hasGaps() {
+			st.gapsLayout(c)
+		}
+	})
 }
 
 // Lacks reports whether chunks must be staged before a MirrorCommand, which may be empty, and from which offset.
@@ -42,8 +66,8 @@ func (s *State) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking b
 		return 0, false
 	}
 
-	p := fields.Read(command.Body())
-	kind, next, first := p.Byte(), p.Uint(), p.Uint()
+	head, ok := readMirrorHead(command)
+	first := head.first
 	committed, staged := s.Stream(id).Stats(), s.Stream(stagingID(id)).Stats()
 
 	switch {
@@ -56,7 +80,7 @@ func (s *State) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking b
 	default:
 		from = max(committed.Next, staged.Next)
 	}
-	return from, kind != commandMirror || next != from
+	return from, !ok || head.next != from
 }
 
 func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effects) {
@@ -77,22 +101,21 @@ func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effect
 func (s *State) DropStaged(id mq.QueueID, fx *Effects) { s.Delete(stagingID(id), fx) }
 
 func (s *State) applyMirrorCommand(id mq.QueueID, p *fields.Reader, fx *Effects) (ok bool) {
-	_, first, config := p.Uint(), p.Uint(), readConfig(p)
-	progress := ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+	var head mirrorHead
+	p.Decode(head.layout)
 	if p.Err() != nil {
 		return false
 	}
 	st := s.ensureStream(id)
 	st.clearTrash(fx) // of a former primary, which would not learn of its erasure
-	st.config, st.importProgress = config, progress
+	st.config, st.importProgress = head.config, head.progress
 	st.publishers, st.offsets = nameTable{}, nameTable{}
-	st.publishers.restore(p)
-	st.offsets.restore(p)
+	p.Decode(st.namesLayout)
 	s.CommitStaged(id, fx)
-	st.trim(first, fx) // also if retention has made what CommitStaged took for a gap
+	st.trim(head.first, fx) // also if retention has made what CommitStaged took for a gap
 	st.resumeOffset, st.lastGap = 0, nil
 	if p.More() {
-		st.restoreGaps(p)
+		p.Decode(st.gapsLayout)
 	}
 	return p.Done() == nil
 }

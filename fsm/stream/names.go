@@ -61,22 +61,19 @@ func (ns *nameTable) remove(e *list.Element) {
 	ns.sum -= n.digest()
 }
 
-// appendTo appends: uvarint n | n x (name | uvarint value)
-func (ns *nameTable) appendTo(dst []byte) []byte {
-	dst = fields.AppendUint(dst, uint64(ns.order.Len()))
+// layout lists the entries in the order of their eviction.
+func (ns *nameTable) layout(c *fields.Codec) {
+	var entries []nameEntry
 	for e := ns.order.Front(); e != nil; e = e.Next() {
-		n := e.Value.(*nameEntry)
-		dst = fields.AppendUint(fields.AppendString(dst, n.name), n.value)
+		entries = append(entries, *e.Value.(*nameEntry))
 	}
-	return dst
-}
 
-func (ns *nameTable) restore(p *fields.Reader) {
-	for range p.Count() {
-		if name, value := p.Text(), p.Uint(); len(name) <= mq.StreamNameBytesMax {
-			ns.put(name, value)
-		} else {
-			p.Fail()
+	c.List(&entries, func(n *nameEntry, c *fields.Codec) {
+		c.Text(&n.name)
+		c.Uint(&n.value)
+		c.Require(len(n.name) <= mq.StreamNameBytesMax)
+		if c.IsDecoding() && len(n.name) <= mq.StreamNameBytesMax {
+			ns.put(n.name, n.value)
 		}
-	}
+	})
 }

@@ -48,72 +48,97 @@ type trash struct {
 // TrimObserved is like Trim, for a stream that was seen to begin at the offset from. It has no effect if an undo has
 // returned earlier segments since, because these were not part of the decision.
 func TrimObserved(from, first uint64) mq.Content {
-	return appendUints(beginCommand(nil, commandTrimObserved), from, first)
+	return trashCommand{kind: commandTrimObserved, from: from, first: first}.encode()
 }
 
 // TrimToTrash is like Trim, but keeps the segments. stamp dates the policy's change. Only the first command for a
 // change has an effect, even if it trims nothing.
 func TrimToTrash(first, stamp uint64, t *queue.Trashing) mq.Content {
-	return t.AppendTo(appendUints(beginCommand(nil, commandTrimToTrash), first, stamp))
+	return trashCommand{kind: commandTrimToTrash, first: first, stamp: stamp, trashing: *t}.encode()
 }
 
 // Undo returns the command that puts a set back at its offsets or, if that is not possible, starts to append it to a
 // stream. It has no effect on a set that is being appended.
 func Undo(entry mq.TrashID, into mq.QueueID) mq.Content {
-	return appendUints(beginCommand(nil, commandUndo), uint64(entry), uint64(into))
+	return trashCommand{kind: commandUndo, entry: entry, join: Join{Into: into}}.encode()
 }
 
 // StopJoin returns the command that stops appending a set to a stream. The whole set stays kept.
 func StopJoin(entry mq.TrashID, into mq.QueueID) mq.Content {
-	return appendUints(beginCommand(nil, commandStopJoin), uint64(entry), uint64(into))
+	return trashCommand{kind: commandStopJoin, entry: entry, join: Join{Into: into}}.encode()
 }
 
 // SetJoined returns the command that records the progress of a set's undo. It erases the set at the end.
 func SetJoined(entry mq.TrashID, j Join) mq.Content {
-	return j.appendTo(appendUints(beginCommand(nil, commandSetJoined), uint64(entry)))
+	return trashCommand{kind: commandSetJoined, entry: entry, join: j}.encode()
 }
 
 // DeletionJoined returns the command that records how far a deleted stream has been appended to another.
 func DeletionJoined(entry mq.TrashID, j Join) mq.Content {
-	return j.appendTo(appendUints(beginCommand(nil, commandDeletionJoined), uint64(entry)))
+	return trashCommand{kind: commandDeletionJoined, entry: entry, join: j}.encode()
 }
 
 // Erase returns the command that removes a set with its files. With sparesUndo, it leaves one that is being appended.
 func Erase(entry mq.TrashID, sparesUndo bool) mq.Content {
-	return fields.AppendBool(appendUints(beginCommand(nil, commandErase), uint64(entry)), sparesUndo)
+	return trashCommand{kind: commandErase, entry: entry, sparesUndo: sparesUndo}.encode()
 }
+
+// trashCommand is any of the commands above. Its kind selects the fields.
+type trashCommand struct {
+	kind               byte
+	from, first, stamp uint64
+	trashing           queue.Trashing
+	entry              mq.TrashID
+	join               Join
+	sparesUndo         bool
+}
+
+func (x *trashCommand) layout(c *fields.Codec) {
+	switch x.kind {
+	case commandTrimObserved:
+		c.Uint(&x.from, &x.first)
+	case commandTrimToTrash:
+		c.Uint(&x.first, &x.stamp)
+		x.trashing.Layout(c)
+	case commandUndo, commandStopJoin:
+		c.Uint(&x.entry)
+		c.Uint(&x.join.Into)
+	case commandSetJoined, commandDeletionJoined:
+		c.Uint(&x.entry)
+		x.join.layout(c)
+	case commandErase:
+		c.Uint(&x.entry)
+		c.Bool(&x.sparesUndo)
+	default:
+		c.Require(false)
+	}
+}
+
+func (x trashCommand) encode() mq.Content { return fields.Encode(beginCommand(nil, x.kind), x.layout) }
 
 // applyTrashCommand reports whether the command is one of this file, and well formed.
 func (s *State) applyTrashCommand(at LogEntry, id mq.QueueID, kind byte, p *fields.Reader, fx *Effects) bool {
-	var apply func(st *Stream)
-	switch kind {
-	case commandTrimObserved:
-		from, first := p.Uint(), p.Uint()
-		apply = func(st *Stream) { st.trimObserved(from, first, fx) }
-	case commandTrimToTrash:
-		first, stamp, t := p.Uint(), p.Uint(), queue.ReadTrashing(p)
-		apply = func(st *Stream) { st.trimToTrash(at, first, stamp, t) }
-	case commandUndo:
-		entry, into := mq.TrashID(p.Uint()), mq.QueueID(p.Uint())
-		apply = func(st *Stream) { st.undo(entry, into) }
-	case commandStopJoin:
-		entry, into := mq.TrashID(p.Uint()), mq.QueueID(p.Uint())
-		apply = func(st *Stream) { st.stopJoin(entry, into) }
-	case commandSetJoined:
-		entry, j := mq.TrashID(p.Uint()), readJoin(p)
-		apply = func(st *Stream) { st.advanceSetJoin(entry, j, fx) }
-	case commandDeletionJoined:
-		entry, j := mq.TrashID(p.Uint()), readJoin(p)
-		apply = func(st *Stream) { st.advanceDeletionJoin(entry, j) }
-	case commandErase:
-		entry, sparesUndo := mq.TrashID(p.Uint()), p.Bool()
-		apply = func(st *Stream) { st.erase(entry, sparesUndo, fx) }
-	}
-
-	if apply == nil || p.Done() != nil {
+	x := trashCommand{kind: kind}
+	if fields.DecodeAll(p.Rest(), x.layout) != nil {
 		return false
 	}
-	apply(s.ensureStream(id))
+
+	switch st := s.ensureStream(id); kind {
+	case commandTrimObserved:
+		st.trimObserved(x.from, x.first, fx)
+	case commandTrimToTrash:
+		st.trimToTrash(at, x.first, x.stamp, x.trashing)
+	case commandUndo:
+		st.undo(x.entry, x.join.Into)
+	case commandStopJoin:
+		st.stopJoin(x.entry, x.join.Into)
+	case commandSetJoined:
+		st.advanceSetJoin(x.entry, x.join, fx)
+	case commandDeletionJoined:
+		st.advanceDeletionJoin(x.entry, x.join)
+	case commandErase:
+		st.erase(x.entry, x.sparesUndo, fx)
+	}
 	return true
 }
 
@@ -267,38 +292,29 @@ func (st *Stream) digestTrash() uint64 {
 	if !st.hasTrash() {
 		return 0
 	}
-	return mix(uint64(st.id), uint64(crc32.ChecksumIEEE(st.appendTrash(nil))))
+	return mix(uint64(st.id), uint64(crc32.ChecksumIEEE(fields.Encode(nil, st.trashLayout))))
 }
 
-// appendTrash appends:
-//
-//	policy stamp | deletion | into | next | sets, each: Trashing | time | end | into | next | bool is joining | segments
-func (st *Stream) appendTrash(dst []byte) []byte {
+func (st *Stream) trashLayout(c *fields.Codec) {
 	t := &st.trash
-	dst = t.deletionJoin.appendTo(appendUints(dst, t.policyStamp, uint64(t.deletion)))
+	c.Uint(&t.policyStamp)
+	c.Uint(&t.deletion)
+	t.deletionJoin.layout(c)
 
-	dst = fields.AppendUint(dst, uint64(len(t.sets)))
-	for i := range t.sets {
-		set := &t.sets[i]
-		dst = fields.AppendUint(fields.AppendInt(set.Trashing.AppendTo(dst), set.AtMs), set.End)
-		dst = appendSegments(fields.AppendBool(set.Join.appendTo(dst), set.IsJoining), set.Segments)
-	}
-	return dst
+	c.List(&t.sets, func(set *KeptSet, c *fields.Codec) {
+		set.Trashing.Layout(c)
+		c.Int(&set.AtMs)
+		c.Uint(&set.End)
+		set.Join.layout(c)
+		c.Bool(&set.IsJoining)
+		st.segmentsLayout(c, &set.Segments, set.End)
+
+		isFirstOfEntry := st.KeptSet(set.Entry) == set
+		c.Require(isFirstOfEntry && len(set.Segments) > 0 && set.End <= st.Stats().First)
+	})
 }
 
-func (st *Stream) restoreTrash(p *fields.Reader) {
-	st.trash = trash{policyStamp: p.Uint(), deletion: mq.TrashID(p.Uint()), deletionJoin: readJoin(p)}
-	for range p.Count() {
-		set := KeptSet{Trashing: queue.ReadTrashing(p), AtMs: p.Int(), End: p.Uint(), Join: readJoin(p), IsJoining: p.Bool()}
-		set.Segments = st.readSegments(p, set.End)
-		if len(set.Segments) == 0 || set.End > st.Stats().First || st.KeptSet(set.Entry) != nil {
-			p.Fail()
-			return
-		}
-		st.trash.sets = append(st.trash.sets, set)
-	}
+func (j *Join) layout(c *fields.Codec) {
+	c.Uint(&j.Into)
+	c.Uint(&j.Next)
 }
-
-func (j Join) appendTo(dst []byte) []byte { return appendUints(dst, uint64(j.Into), j.Next) }
-
-func readJoin(p *fields.Reader) Join { return Join{Into: mq.QueueID(p.Uint()), Next: p.Uint()} }

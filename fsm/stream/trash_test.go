@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/fsm/queue"
+	"warren/internal/fields"
 	"warren/mq"
 	"warren/mq/chunk"
 )
@@ -94,11 +95,11 @@ func TestDeletionRemovesKeptFiles(t *testing.T) {
 func TestOlderSnapshotsRestoreTheSameState(t *testing.T) {
 	g := sampleGroup(t)
 	for _, version := range []byte{1, versionGaps} {
-		older := appendUints([]byte{version}, uint64(len(g.sortedStreams)))
+		older := fields.AppendUint([]byte{version}, uint64(len(g.sortedStreams)))
 		for _, st := range g.sortedStreams {
-			older = st.appendTo(older)
+			older = fields.Encode(older, st.layout)
 			if version == versionGaps {
-				older = st.appendGaps(older)
+				older = fields.Encode(older, st.gapsLayout)
 			}
 		}
 

@@ -33,7 +33,7 @@ func (s *sample) layout(c *Codec) {
 		c.Text(name)
 		c.Int(size)
 	})
-	if c.More() {
+	if c.Follows(true) {
 		c.Bool(&s.sinceNewRelease)
 	}
 }
@@ -76,5 +76,40 @@ func TestInvalidValuesAreMalformed(t *testing.T) {
 		if _, err := decodeSample(b); err == nil {
 			t.Errorf("%s accepts %d", name, c.value)
 		}
+	}
+}
+
+type tail struct {
+	id     uint64
+	next   *uint64
+	owners map[uint32]string
+	data   []byte
+	seqs   []uint64
+}
+
+func (x *tail) layout(c *Codec) {
+	c.Fixed64(&x.id)
+	c.Pointer(&x.next, Uint)
+	c.SortedMap(&x.owners, Text)
+	c.OwnBytes(&x.data)
+	c.ToEnd(&x.seqs, Ascending[uint64](1))
+}
+
+func TestLayoutWithSortedFields(t *testing.T) {
+	want := tail{id: 258, next: new(uint64(7)), owners: map[uint32]string{3: "c", 1: "a", 2: "b"}, data: []byte("d"), seqs: []uint64{5, 6, 9}}
+	encoded := []byte("\x00\x00\x00\x00\x00\x00\x01\x02\x01\x07\x03\x01\x01a\x02\x01b\x03\x01c\x01d\x05\x01\x03")
+	if got := Encode(nil, want.layout); !bytes.Equal(got, encoded) {
+		t.Errorf("encoded as %q", got)
+	}
+
+	if DecodeAll(append(bytes.Clone(encoded), 0), new(tail).layout) == nil {
+		t.Error("a repeated seq is accepted")
+	}
+
+	var got tail
+	err := DecodeAll(encoded, got.layout)
+	clear(encoded)
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("decoded as %+v, %v", got, err)
 	}
 }

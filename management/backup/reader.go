@@ -120,9 +120,8 @@ func (r *Reader) decodeRecord(kind byte, payload []byte) (x Record, err error) {
 	case recordDefinitions:
 		x.Definitions = payload
 	case recordOrigin:
-		p := fields.Read(payload)
-		origin := fork.ReadMessage(&p)
-		if p.Done() != nil {
+		var origin fork.Message
+		if fields.DecodeAll(payload, origin.Layout) != nil {
 			return x, damagedErrorf("the origin of a message is malformed")
 		}
 		x, err = r.Next()

@@ -9,14 +9,15 @@ import (
 	"warren/broker/shard"
 	"warren/broker/topology/arguments"
 	"warren/cluster/await"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 const (
-	forecastCall = peers.Call[[]proposal, forecasts](peers.Forecast)
 	// forecastBatch is how many queues one request names.
 	forecastBatch   = 500
 	forecastTimeout = 5 * time.Second
@@ -24,6 +25,8 @@ const (
 	forecastAttempts   = 5
 	forecastRetryDelay = 400 * time.Millisecond
 )
+
+var forecastCall = remote.JSON[[]proposal, forecasts](peers.Forecast)
 
 type forecasts = map[mq.QueueID]api.Forecast
 
@@ -130,7 +133,7 @@ func (e Explainer) askLeaders(ctx context.Context, proposals []proposal) forecas
 		}
 
 		peers.CallAll(e.Peers, func(peer string) (forecasts, error) {
-			return forecastCall.Send(ctx, e.Peers, peer, batch)
+			return forecastCall.Send(ctx, rpc.To(e.Peers, peer), batch)
 		}, func(_ string, remote forecasts, _ error) { // the caller reports the queues that have no forecast
 			maps.Copy(all, remote)
 		})

@@ -11,15 +11,17 @@ import (
 	"warren/broker"
 	"warren/broker/admin/move"
 	"warren/broker/browse"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
-const (
+var (
 	listMoves  = peers.List[api.Move](peers.Moves)
-	cancelMove = peers.Call[uint64, bool](peers.CancelMove)
+	cancelMove = remote.JSON[uint64, bool](peers.CancelMove)
 )
 
 // Mover starts message moves on this node, and lists and cancels those of all nodes.
@@ -183,7 +185,7 @@ func (mv *Mover) CancelMove(ctx context.Context, id string) bool {
 	if node == mv.ID {
 		return mv.Broker.Mover().Cancel(number)
 	}
-	canceled, err := cancelMove.Send(ctx, mv.Peers, string(node), number)
+	canceled, err := cancelMove.Send(ctx, rpc.To(mv.Peers, string(node)), number)
 	if err != nil {
 		mv.Log.Warn("failed to cancel a message move", "move", id, "node", node, "err", err)
 	}

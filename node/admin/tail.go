@@ -14,13 +14,15 @@ import (
 	"warren/broker"
 	"warren/broker/route/tail"
 	"warren/broker/topology/permit"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
-const readTap = peers.Call[tail.Request, tapResponse](peers.Tail)
+var readTap = remote.JSON[tail.Request, tapResponse](peers.Tail)
 
 // tapTimeout is how long a poll waits for a node. A tap is the buffer in which a node collects messages for a
 // live tail. It expires unless it is read within tail.Lease. tapTimeout is much shorter than that, so that
@@ -184,7 +186,7 @@ func (s Tails) readAllTaps(ctx context.Context, nodes []*meta.Node, r tail.Reque
 }
 
 func (s Tails) readPeerTap(ctx context.Context, id mq.NodeID, r tail.Request) tapResponse {
-	response, err := readTap.Send(ctx, s.Peers, string(id), r)
+	response, err := readTap.Send(ctx, rpc.To(s.Peers, string(id)), r)
 	if err != nil {
 		return tapResponse{Gap: api.GapUnreachable}
 	}
@@ -202,7 +204,7 @@ func mergeResponse(out *api.Tailed, node string, r *tapResponse, isFirstPoll boo
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		if _, valid := mq.ParseContent(m.Content); !valid {
-			return peers.ErrMalformed
+			return remote.ErrMalformed
 		}
 		if visible, err := isVisible(m.Content); err != nil {
 			return err

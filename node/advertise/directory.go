@@ -7,17 +7,20 @@ import (
 	"sync"
 	"time"
 
+	"warren/cluster/rpc"
 	"warren/frontend/stream"
+	"warren/internal/remote"
 	"warren/node/peers"
 )
 
 const (
-	addressesCall = peers.Call[struct{}, Node](peers.StreamAddresses)
 	// callTimeout is how long a client waits for a node that does not respond.
 	callTimeout = time.Second
 	// cacheTTL is how long responses are reused, and so how long clients may be sent to a failed node.
 	cacheTTL = time.Second
 )
+
+var addressesCall = remote.JSON[struct{}, Node](peers.StreamAddresses)
 
 // Node holds the addresses of one node. An address is zero unless the node advertises a host and has a
 // listener of that kind.
@@ -79,7 +82,7 @@ func (d *Directory) fetch(ctx context.Context) (nodes []Node) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	peers.CallAll(d.Transport, func(peer string) (Node, error) {
-		return addressesCall.Send(ctx, d.Transport, peer, struct{}{})
+		return addressesCall.Send(ctx, rpc.To(d.Transport, peer), struct{}{})
 	}, func(_ string, n Node, err error) {
 		if err == nil {
 			nodes = append(nodes, n)

@@ -7,19 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"warren/cluster/rpc"
 	"warren/frontend/stream"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 )
 
 // fakeTransport connects a directory to the handlers of its peers. A peer without a handler does not respond.
 type fakeTransport struct {
-	handlers map[string]rpc.Handler
+	handlers map[string]remote.Handler
 	localID  string
 }
 
-func (n fakeTransport) Peers() []string               { return slices.Collect(maps.Keys(n.handlers)) }
-func (n fakeTransport) OnCall(_ uint8, h rpc.Handler) { n.handlers[n.localID] = h }
+func (n fakeTransport) Peers() []string                  { return slices.Collect(maps.Keys(n.handlers)) }
+func (n fakeTransport) OnCall(_ uint8, h remote.Handler) { n.handlers[n.localID] = h }
 
 func (n fakeTransport) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
 	if h := n.handlers[peer]; h != nil {
@@ -31,7 +31,7 @@ func (n fakeTransport) Call(ctx context.Context, peer string, _ uint8, request [
 
 func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		handlers := map[string]rpc.Handler{"frozen": nil}
+		handlers := map[string]remote.Handler{"frozen": nil}
 		for name, c := range map[string]stream.Config{
 			"default": {},
 			"host":    {Advertised: stream.Address{Host: "a"}},

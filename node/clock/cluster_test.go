@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
-	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 )
 
@@ -35,7 +35,7 @@ type testNode struct {
 
 type process struct {
 	*Clock
-	handler rpc.Handler
+	handler remote.Handler
 	stop    func()
 }
 
@@ -176,7 +176,7 @@ type registrar struct {
 	process *process
 }
 
-func (r registrar) OnCall(_ uint8, h rpc.Handler) { r.process.handler = h }
+func (r registrar) OnCall(_ uint8, h remote.Handler) { r.process.handler = h }
 
 func (n *testNode) Peers() (ids []string) {
 	for _, peer := range n.cluster.nodes {

@@ -6,18 +6,21 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/tick"
 	"warren/node/peers"
 )
 
 const (
-	pollCall    = peers.Call[pollRequest, Report](peers.Clock)
 	pollTimeout = 10 * time.Second
 	// retryInterval separates the polls of a node that has had too few responses.
 	retryInterval = 100 * time.Millisecond
 	// refreshInterval is the longest time between two polls. It bounds the effect of a change of the voters.
 	refreshInterval = time.Minute
 )
+
+var pollCall = remote.JSON[pollRequest, Report](peers.Clock)
 
 type pollRequest struct {
 	// HasStepped makes the peer poll too, because the sender's clock may have completed another majority.
@@ -124,7 +127,7 @@ func (c *Clock) poll(ctx context.Context) {
 
 	ask := func(peer string) (sample, error) {
 		sentAt := time.Now()
-		r, err := pollCall.Send(callCtx, c.sources.Peers, peer, pollRequest{s.judgesStep})
+		r, err := pollCall.Send(callCtx, rpc.To(c.sources.Peers, peer), pollRequest{s.judgesStep})
 		return c.sampleOf(r, sentAt), err
 	}
 	peers.CallAll(c.sources.Peers, ask, func(peer string, response sample, err error) {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/tick"
 	"warren/management/api"
 	"warren/node/clock"
@@ -18,8 +20,6 @@ import (
 )
 
 const (
-	probeCall = peers.Call[struct{}, report](peers.Fitness)
-
 	// probeInterval is the mean pause between two probes of a peer. The pauses vary, because probes at a fixed
 	// interval could always fall between the stalls of a CPU quota.
 	probeInterval = 500 * time.Millisecond
@@ -30,6 +30,8 @@ const (
 	// makes each leader slow would otherwise move through the cluster without a pause.
 	handoverInterval = time.Minute
 )
+
+var probeCall = remote.JSON[struct{}, report](peers.Fitness)
 
 // Sources are the parts of a node that a Monitor observes.
 type Sources struct {
@@ -149,7 +151,7 @@ func (m *Monitor) probe(ctx context.Context, id string, p *peer) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	start := time.Now()
-	r, err := probeCall.Send(ctx, m.sources.Peers, id, struct{}{})
+	r, err := probeCall.Send(ctx, rpc.To(m.sources.Peers, id), struct{}{})
 	roundTrip := time.Since(start)
 	if r.Clock != nil {
 		m.sources.Clock.Observe(id, *r.Clock, start)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 	"warren/management/api"
 )
@@ -22,7 +22,7 @@ type testNode struct {
 	*Monitor
 	id      string
 	nodes   map[string]*testNode
-	handler rpc.Handler
+	handler remote.Handler
 	delay   func(id string) time.Duration // how long a node stands still from now on
 }
 
@@ -30,7 +30,7 @@ func (n *testNode) Peers() []string {
 	return slices.DeleteFunc(slices.Clone(nodeIDs), func(id string) bool { return id == n.id })
 }
 
-func (n *testNode) OnCall(_ uint8, h rpc.Handler) { n.handler = h }
+func (n *testNode) OnCall(_ uint8, h remote.Handler) { n.handler = h }
 
 func (n *testNode) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
 	time.Sleep(n.delay(peer))

@@ -2,13 +2,15 @@ package groups
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
 	"warren/cluster/raftgroup"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/peers"
 )
@@ -137,32 +139,25 @@ func (r *Replicas) isHealthy(ctx context.Context, id string, group uint64) bool 
 // Stop makes this node ineligible for leadership transfers.
 func (r *Replicas) Stop() { r.stopping.Store(true) }
 
-// OnApplied handles a request for the applied index of a group. It fails while this node is stopping, because
+// AppliedCall returns the applied index of a group.
+var AppliedCall = remote.New(peers.Applied, fields.Fixed64, fields.Fixed64)
+
+// OnApplied handles an AppliedCall. It fails while this node is stopping, because
 // the caller might transfer a leadership to it.
-func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, error) {
-	if len(req) != 8 {
-		return nil, peers.ErrMalformed
-	}
-	group := r.Get(mq.GroupID(binary.BigEndian.Uint64(req)))
+func (r *Replicas) OnApplied(_ context.Context, _ string, gid uint64) (uint64, error) {
+	group := r.Get(mq.GroupID(gid))
 	if r.stopping.Load() {
-		return nil, errors.New("this node is shutting down")
+		return 0, errors.New("this node is shutting down")
 	}
 	if group == nil || group.IsClosing() { // a closing replica may be deleted, with everything that it has applied
-		return nil, errors.New("this node has no replica of the group")
+		return 0, errors.New("this node has no replica of the group")
 	}
 	if err := r.CheckUsable(group); err != nil {
-		return nil, fmt.Errorf("group %d: %w", group.ID(), err)
+		return 0, fmt.Errorf("group %d: %w", group.ID(), err)
 	}
-	return binary.BigEndian.AppendUint64(nil, group.AppliedIndex()), nil
+	return group.AppliedIndex(), nil
 }
 
 func (r *Replicas) fetchAppliedIndex(ctx context.Context, id string, gid uint64) (uint64, error) {
-	b, err := r.cluster.Call(ctx, id, peers.Applied, binary.BigEndian.AppendUint64(nil, gid))
-	if err != nil {
-		return 0, err
-	}
-	if len(b) != 8 {
-		return 0, peers.ErrMalformed
-	}
-	return binary.BigEndian.Uint64(b), nil
+	return AppliedCall.Send(ctx, rpc.To(r.cluster, id), gid)
 }

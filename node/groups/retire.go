@@ -2,7 +2,6 @@ package groups
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"maps"
 	"path/filepath"
@@ -11,7 +10,10 @@ import (
 
 	"warren/cluster/await"
 	"warren/cluster/raftgroup"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/peers"
 )
@@ -124,31 +126,31 @@ func (r *Replicas) isConfirmedNonMember(ctx context.Context, id mq.GroupID) bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberQueryTimeout)
 	defer cancel()
-	resp, err := r.cluster.Call(ctx, string(leader), peers.Outside, binary.BigEndian.AppendUint64(nil, uint64(id)))
-	return err == nil && len(resp) == 1 && resp[0] == 1
+	isOutside, _ := NonMemberCall.Send(ctx, rpc.To(r.cluster, string(leader)), uint64(id))
+	return isOutside
 }
+
+// NonMemberCall is the request that OnNonMemberQuery handles.
+var NonMemberCall = remote.New(peers.Outside, fields.Fixed64, fields.Bool)
 
 // OnNonMemberQuery responds whether the caller is definitely not a member of a group that this node leads. It
 // uses the latest committed configuration, which is up to date because a leader has applied the
 // configurations of all earlier leaders.
-func (r *Replicas) OnNonMemberQuery(_ context.Context, from string, req []byte) ([]byte, error) {
-	if len(req) != 8 {
-		return nil, peers.ErrMalformed
-	}
-	group := r.Get(mq.GroupID(binary.BigEndian.Uint64(req)))
+func (r *Replicas) OnNonMemberQuery(_ context.Context, from string, gid uint64) (bool, error) {
+	group := r.Get(mq.GroupID(gid))
 	if group == nil {
-		return []byte{0}, nil
+		return false, nil
 	}
 	servers, index, err := group.Servers()
 	if _, leads := group.LeadingTerm(); err != nil || !leads || !group.Lease() || index == 0 {
-		return []byte{0}, nil
+		return false, nil
 	}
 	for _, s := range servers {
 		if s.ID == from {
-			return []byte{0}, nil
+			return false, nil
 		}
 	}
-	return []byte{1}, nil
+	return true, nil
 }
 
 func (r *Replicas) deleteShardFiles(id mq.GroupID) error {

@@ -13,7 +13,9 @@ import (
 	"warren/cluster/await"
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/peers"
 )
@@ -29,7 +31,7 @@ const (
 	lastResortAfter = 10 * time.Second
 )
 
-const startedCall = peers.Call[struct{}, bool](peers.Started)
+var startedCall = remote.JSON[struct{}, bool](peers.Started)
 
 // Startup is the condition that a node must meet once before it is ready: it votes in all the groups that it is
 // due, and its replicas have caught up. Orchestrators stop the next node as soon as this one is ready, so by then it
@@ -110,7 +112,7 @@ func (s *Startup) isLastResort(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	started := filterParallel(s.cluster.Peers(), func(id string) bool {
-		hasStarted, err := startedCall.Send(ctx, s.cluster, id, struct{}{})
+		hasStarted, err := startedCall.Send(ctx, rpc.To(s.cluster, id), struct{}{})
 		return err == nil && hasStarted
 	})
 	return len(started) == 0

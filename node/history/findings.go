@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/node/peers"
@@ -14,8 +16,6 @@ import (
 // One node examines the cluster for the timeline: the one with the lowest ID that can. The others tell it of their
 // activity. Without activity, findings change only by the passing of time, and the examinations become rare.
 const (
-	// The response is whether the receiver examines the cluster, or passes the request on.
-	examineCall = peers.Call[struct{}, bool](peers.Activity)
 	// The cost of an examination grows with the number of queues, and so does the interval.
 	examineInterval  = 10 * time.Second
 	intervalPerQueue = 2500 * time.Microsecond
@@ -25,6 +25,9 @@ const (
 	// findingDelayMax is about how long after the last activity the rules for queues reach their verdict.
 	findingDelayMax = 90 * time.Second
 )
+
+// The response is whether the receiver examines the cluster, or passes the request on.
+var examineCall = remote.JSON[struct{}, bool](peers.Activity)
 
 // recordedDirectly lists the findings whose causes have events of their own, with exact times and counts.
 var recordedDirectly = []diagnosis.Kind{
@@ -88,7 +91,7 @@ func (r *Recorder) delegateExamination(ctx context.Context) bool {
 		if peer > r.cfg.NodeID {
 			break
 		}
-		accepted, err := examineCall.Send(ctx, r.cfg.Peers, peer, struct{}{})
+		accepted, err := examineCall.Send(ctx, rpc.To(r.cfg.Peers, peer), struct{}{})
 		if err == nil && accepted {
 			return true
 		}

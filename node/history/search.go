@@ -10,19 +10,22 @@ import (
 	"time"
 
 	"warren/broker/route/loss"
+	"warren/cluster/rpc"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/management/timeline"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 const (
-	searchCall    = peers.Call[timeline.RecordQuery, timeline.RecordResult](peers.DroppedMessages)
 	searchTimeout = 8 * time.Second
 	// searchesMax is how many searches read a node's files at once. Each holds one frame.
 	searchesMax = 2
 	gapsMax     = 200
 )
+
+var searchCall = remote.JSON[timeline.RecordQuery, timeline.RecordResult](peers.DroppedMessages)
 
 // appendRecordFrame appends the frame for the records of an event: its time, its subject, and loss.Batch.Records.
 func appendRecordFrame(b []byte, e *timeline.Event, records []byte) []byte {
@@ -113,7 +116,9 @@ func (r *Recorder) SearchRecords(ctx context.Context, q timeline.RecordQuery) (a
 	var ownErr error
 	var wg sync.WaitGroup
 	wg.Go(func() { own, ownErr = r.searchOwnRecords(ctx, q) })
-	peers.CallAll(r.cfg.Peers, func(peer string) (timeline.RecordResult, error) { return searchCall.Send(ctx, r.cfg.Peers, peer, q) }, merge)
+	peers.CallAll(r.cfg.Peers, func(peer string) (timeline.RecordResult, error) {
+		return searchCall.Send(ctx, rpc.To(r.cfg.Peers, peer), q)
+	}, merge)
 	wg.Wait()
 	merge(r.cfg.NodeID, own, ownErr)
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/management/timeline"
 	"warren/node/peers"
 )
@@ -13,13 +15,14 @@ import (
 // A node sends its own events to its peers as they change. When a peer connects, it also gets the events of other nodes,
 // which may be lost by then. Events may arrive twice and in any order.
 const (
-	// The response identifies the receiver's process.
-	shareCall        = peers.Call[[]*timeline.Event, uint64](peers.Events)
 	eventsPerCall    = 100
 	shareTimeout     = 5 * time.Second
 	shareRetryDelay  = 3 * time.Second
 	lastShareTimeout = 200 * time.Millisecond
 )
+
+// The response identifies the receiver's process.
+var shareCall = remote.JSON[[]*timeline.Event, uint64](peers.Events)
 
 // shareCursor is what a peer has received.
 type shareCursor struct {
@@ -109,7 +112,7 @@ func (r *Recorder) sendEvents(ctx context.Context, peer string, events []*timeli
 	for {
 		n := min(len(events), eventsPerCall)
 		callCtx, cancel := context.WithTimeout(ctx, shareTimeout)
-		processID, err = shareCall.Send(callCtx, r.cfg.Peers, peer, events[:n])
+		processID, err = shareCall.Send(callCtx, rpc.To(r.cfg.Peers, peer), events[:n])
 		cancel()
 		events = events[n:]
 		if err != nil || len(events) == 0 {
@@ -120,7 +123,7 @@ func (r *Recorder) sendEvents(ctx context.Context, peer string, events []*timeli
 
 func (r *Recorder) receiveEvents(_ context.Context, _ string, events []*timeline.Event) (uint64, error) {
 	if slices.Contains(events, nil) {
-		return 0, peers.ErrMalformed
+		return 0, remote.ErrMalformed
 	}
 	r.update(func(s *eventSet) {
 		for _, e := range events {

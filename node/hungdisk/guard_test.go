@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 	"warren/storage/raftlog"
 	"warren/storage/vfs"
@@ -37,7 +37,7 @@ type testNode struct {
 	id      string
 	start   time.Time
 	nodes   map[string]*testNode
-	handler rpc.Handler
+	handler remote.Handler
 	began   chan struct{}
 }
 
@@ -45,7 +45,7 @@ func (n *testNode) Peers() []string {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(n.nodes)), func(id string) bool { return id == n.id || n.nodes[id].down })
 }
 
-func (n *testNode) OnCall(_ uint8, h rpc.Handler) { n.handler = h }
+func (n *testNode) OnCall(_ uint8, h remote.Handler) { n.handler = h }
 
 func (n *testNode) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
 	return n.nodes[peer].handler(ctx, n.id, request)

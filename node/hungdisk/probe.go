@@ -6,18 +6,19 @@ import (
 	"sync"
 	"time"
 
+	"warren/internal/remote"
 	"warren/node/peers"
 	"warren/storage/vfs"
 )
 
 const (
-	probeCall = peers.Call[struct{}, diskState](peers.DiskProbe)
-
 	// ProbeFile is the name of the file that a probe writes. It is in the data directory, and only during the probe.
 	ProbeFile = "disk-probe"
 	// probeTimeout is how long a working disk may take for a probe.
 	probeTimeout = 1500 * time.Millisecond
 )
+
+var probeCall = remote.JSON[struct{}, diskState](peers.DiskProbe)
 
 // diskState is the result of a probe.
 type diskState string

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/rpc"
 	"warren/node/peers"
 )
 
@@ -66,7 +67,7 @@ func (s *survey) probeUntilClosed(id string) {
 func (s *survey) probe(id string) diskState {
 	ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
 	defer cancel()
-	state, err := probeCall.Send(ctx, s.peers, id, struct{}{})
+	state, err := probeCall.Send(ctx, rpc.To(s.peers, id), struct{}{})
 	if err != nil {
 		return diskStalled
 	}

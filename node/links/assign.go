@@ -6,13 +6,15 @@ import (
 	"maps"
 	"slices"
 
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 // offerCall requests the incarnation of a node that can run links. The response is 0 if it cannot.
-const offerCall = peers.Call[struct{}, mq.IncarnationID](peers.LinkOffer)
+var offerCall = remote.JSON[struct{}, mq.IncarnationID](peers.LinkOffer)
 
 // offeredIncarnation returns this node's incarnation if the node can run links, and otherwise 0. The metadata leader
 // assigns links only to nodes that make such an offer.
@@ -69,7 +71,9 @@ func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.Incarnati
 	defer cancel()
 	offers := map[mq.NodeID]mq.IncarnationID{a.cfg.ID: a.offeredIncarnation()}
 	peers.CallAll(a.cfg.Peers,
-		func(peer string) (mq.IncarnationID, error) { return offerCall.Send(ctx, a.cfg.Peers, peer, struct{}{}) },
+		func(peer string) (mq.IncarnationID, error) {
+			return offerCall.Send(ctx, rpc.To(a.cfg.Peers, peer), struct{}{})
+		},
 		func(peer string, offer mq.IncarnationID, _ error) { offers[mq.NodeID(peer)] = offer })
 	return offers
 }

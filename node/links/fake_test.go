@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"warren/bridge"
-	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 	"warren/internal/wallclock"
 	"warren/management/api"
@@ -54,14 +54,14 @@ type fakeNode struct {
 	notServing  bool
 	loseSave    bool      // the next LinkSave gets no response, and stays in flight
 	inFlightOps []meta.Op // applied before the node's next proposal
-	handlers    map[uint8]rpc.Handler
+	handlers    map[uint8]remote.Handler
 }
 
 func withFakeCluster(t *testing.T, test func(c *fakeCluster)) {
 	simtime.Test(t, func(t *testing.T) {
 		c := &fakeCluster{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			c.nodes[name] = &fakeNode{fakeCluster: c, name: name, changed: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}
+			c.nodes[name] = &fakeNode{fakeCluster: c, name: name, changed: make(chan struct{}), handlers: map[uint8]remote.Handler{}}
 		}
 		c.apply(meta.ClusterInit{ClusterID: "c", DefaultVHost: "/", DefaultUser: "guest"}, meta.GroupSet{ID: 1},
 			meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
@@ -332,7 +332,7 @@ func (n *fakeNode) Call(ctx context.Context, peer string, kind uint8, request []
 	return handle(ctx, n.name, request)
 }
 
-func (n *fakeNode) OnCall(kind uint8, h rpc.Handler) {
+func (n *fakeNode) OnCall(kind uint8, h remote.Handler) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.handlers[kind] = h

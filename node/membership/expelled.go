@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/groups"
 	"warren/node/peers"
@@ -18,7 +20,7 @@ const (
 	expulsionQueryTimeout  = time.Second // per peer
 )
 
-const expelledCall = peers.Call[struct{}, bool](peers.Expelled)
+var expelledCall = remote.JSON[struct{}, bool](peers.Expelled)
 
 // ErrExpelled is the error with which a removed node stops.
 var ErrExpelled = errors.New("this node was removed from its cluster")
@@ -62,7 +64,7 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, expulsionQueryTimeout)
-		expelled, err := expelledCall.Send(callCtx, m.Cluster, peer.ID, struct{}{})
+		expelled, err := expelledCall.Send(callCtx, rpc.To(m.Cluster, peer.ID), struct{}{})
 		cancel()
 		if err == nil && expelled {
 			return true

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/node/peers"
 )
 
 // oldCtlCall is a command on the cluster port. A command line sends it only if it has no tunnels (package tunnel), or
 // if its local node has none. Either is from before the last release.
-const oldCtlCall = peers.Call[struct{}, oldCtlResponse](peers.Command)
+var oldCtlCall = remote.JSON[struct{}, oldCtlResponse](peers.Command)
 
 // oldCtlResponse is an error in the form that such a command line prints.
 type oldCtlResponse struct {

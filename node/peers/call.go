@@ -1,21 +1,18 @@
-// Package peers sends typed requests to the other nodes of a cluster and serves their requests. It defines
-// the request numbers and provides concurrent fan-out and paging. It does not interpret requests. Numbers and
-// encodings never change, because a cluster can mix old and new builds.
+// Package peers has the kinds of the requests between the node packages of a cluster, each of which has a remote.Call
+// beside its handler. It also asks all nodes at once, and reads lists in pages.
 package peers
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
 	"warren/cluster/rpc"
+	"warren/internal/remote"
 )
 
-// Request numbers. Add new ones at the end.
+// The kinds of requests. Add new ones at the end.
 const (
 	Applied         = rpc.KindNode + iota // the applied index of a group
 	Connections                           // a page of client connections
@@ -57,69 +54,17 @@ const (
 	DiskProbe       // whether the node's disk completes a write
 )
 
-// ErrMalformed is the error for a request or a response that cannot be decoded.
-var ErrMalformed = errors.New("malformed request or response")
-
 // Transport carries requests between nodes. *cluster.Cluster implements it.
 type Transport interface {
+	rpc.Caller
+	remote.Server
 	Peers() []string
-	Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error)
-	OnCall(kind uint8, h rpc.Handler)
 }
 
 // Network is a Transport with a logger for peers that do not respond.
 type Network struct {
 	Transport
 	Log *slog.Logger
-}
-
-// Call is a request number with its request and response types. Both are encoded as JSON, except that a
-// []byte is sent unchanged.
-type Call[Request, Response any] uint8
-
-// Send sends a request to one peer, and waits for the response.
-func (c Call[Request, Response]) Send(ctx context.Context, t Transport, peer string, request Request) (response Response, err error) {
-	b, err := encode(request)
-	if err != nil {
-		return response, err
-	}
-	if b, err = t.Call(ctx, peer, uint8(c), b); err != nil {
-		return response, err
-	}
-	if err := decode(b, &response); err != nil {
-		return response, fmt.Errorf("response of node %s: %w", peer, err)
-	}
-	return response, nil
-}
-
-// Handle registers this node's handler. It must be called before the cluster starts.
-func (c Call[Request, Response]) Handle(t Transport, handler func(ctx context.Context, from string, request Request) (Response, error)) {
-	t.OnCall(uint8(c), func(ctx context.Context, from string, b []byte) ([]byte, error) {
-		var request Request
-		if err := decode(b, &request); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
-		}
-		response, err := handler(ctx, from, request)
-		if err != nil {
-			return nil, err
-		}
-		return encode(response)
-	})
-}
-
-func encode(v any) ([]byte, error) {
-	if raw, ok := v.([]byte); ok {
-		return raw, nil
-	}
-	return json.Marshal(v)
-}
-
-func decode(b []byte, to any) error {
-	if raw, ok := to.(*[]byte); ok {
-		*raw = b
-		return nil
-	}
-	return json.Unmarshal(b, to)
 }
 
 // errDisconnected is the result of a call to a peer that was disconnected before it responded.

@@ -3,6 +3,9 @@ package peers
 import (
 	"context"
 	"encoding/json"
+
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 )
 
 // PageBytesMax is the maximum size of a page, well below the response size limit. A single item may exceed
@@ -41,8 +44,8 @@ func FillPage(count int, item func(i int) any) (page []json.RawMessage, err erro
 	return page, nil
 }
 
-// List is the request number for a list of T that is paged by position.
-type List[T any] uint8
+// List is the kind of the request for a list of T that is paged by position.
+type List[T any] remote.Kind
 
 // Filter restricts a list to a vhost, or to one of its queues.
 type Filter struct {
@@ -68,7 +71,7 @@ type listPage[T any] struct {
 // Fetch returns the whole list of one peer.
 func (l List[T]) Fetch(ctx context.Context, t Transport, peer string, f Filter) ([]T, error) {
 	all, err := ReadPages(func(after uint64) ([]T, uint64, error) {
-		p, err := Call[listRequest, listPage[T]](l).Send(ctx, t, peer, listRequest{f, after})
+		p, err := remote.JSON[listRequest, listPage[T]](remote.Kind(l)).Send(ctx, rpc.To(t, peer), listRequest{f, after})
 		return p.Items, p.Next, err
 	})
 	if err != nil {
@@ -95,7 +98,7 @@ func (l List[T]) Handle(t Transport, list func(context.Context, Filter) []T) {
 		listRequest
 	}
 	var remainders Remainders[pageKey, T]
-	Call[listRequest, listPage[json.RawMessage]](l).Handle(t, func(ctx context.Context, from string, r listRequest) (p listPage[json.RawMessage], err error) {
+	remote.JSON[listRequest, listPage[json.RawMessage]](remote.Kind(l)).Handle(t, func(ctx context.Context, from string, r listRequest) (p listPage[json.RawMessage], err error) {
 		rest := remainders.Take(pageKey{from, r}, func() []T {
 			all := list(ctx, r.Filter)
 			return all[min(r.After, uint64(len(all))):]

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/internal/simtime"
 )
 
@@ -19,12 +20,12 @@ import (
 type loopbackTransport struct {
 	// Wire records the requests to "up", each followed by its response.
 	Wire     []string
-	handlers [256]rpc.Handler
+	handlers [256]remote.Handler
 }
 
 func (*loopbackTransport) Peers() []string { return []string{"up", "down"} }
 
-func (l *loopbackTransport) OnCall(kind uint8, h rpc.Handler) { l.handlers[kind] = h }
+func (l *loopbackTransport) OnCall(kind uint8, h remote.Handler) { l.handlers[kind] = h }
 
 // Call runs a handler. Calls to "up" must not overlap.
 func (l *loopbackTransport) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
@@ -37,21 +38,21 @@ func (l *loopbackTransport) Call(ctx context.Context, peer string, kind uint8, r
 }
 
 func TestRequestNumbersAreStable(t *testing.T) {
-	for i, kind := range []uint8{Applied, Connections, CloseConnection, Channels, Consumers, NodeInfo, Trends, Ranking, Moves, CancelMove, Refusals, Expelled, Outside, Recovering} {
-		if want := rpc.KindNode + uint8(i); kind != want {
+	for i, kind := range []remote.Kind{Applied, Connections, CloseConnection, Channels, Consumers, NodeInfo, Trends, Ranking, Moves, CancelMove, Refusals, Expelled, Outside, Recovering} {
+		if want := rpc.KindNode + remote.Kind(i); kind != want {
 			t.Errorf("request %d has the number %d, want %d", i, kind, want)
 		}
 	}
 }
 
 func TestEncodingsAreStable(t *testing.T) {
-	const flag, raw, list = Call[struct{}, bool](1), Call[uint64, []byte](2), List[int](3)
+	flag, raw, list := remote.JSON[struct{}, bool](1), remote.JSON[uint64, []byte](2), List[int](3)
 	var l loopbackTransport
 	flag.Handle(&l, func(_ context.Context, from string, _ struct{}) (bool, error) { return from == "caller", nil })
 	raw.Handle(&l, func(_ context.Context, _ string, n uint64) ([]byte, error) { return []byte{byte(n)}, nil })
 	list.Handle(&l, func(_ context.Context, f Filter) []int { return make([]int, len(f.Queue)) })
-	_, err1 := flag.Send(t.Context(), &l, "up", struct{}{})
-	_, err2 := raw.Send(t.Context(), &l, "up", 7)
+	_, err1 := flag.Send(t.Context(), rpc.To(&l, "up"), struct{}{})
+	_, err2 := raw.Send(t.Context(), rpc.To(&l, "up"), 7)
 	_, err3 := list.Fetch(t.Context(), &l, "up", Filter{})
 	_, err4 := list.Fetch(t.Context(), &l, "up", Filter{VHost: "/", Queue: "q"})
 	want := []string{`{}`, `true`, `7`, "\x07", `{}`, `{"items":null}`, `{"vhost":"/","queue":"q"}`, `{"items":[0]}`}
@@ -84,7 +85,7 @@ func TestListIsPagedAndOmitsFailedPeer(t *testing.T) {
 func TestListHandlerChecksRequest(t *testing.T) {
 	var l loopbackTransport
 	List[int](1).Handle(&l, func(context.Context, Filter) []int { return []int{1} })
-	if _, err := l.Call(t.Context(), "up", 1, []byte(`{"after":`)); !errors.Is(err, ErrMalformed) {
+	if _, err := l.Call(t.Context(), "up", 1, []byte(`{"after":`)); !errors.Is(err, remote.ErrMalformed) {
 		t.Errorf("truncated request: got %v", err)
 	}
 	if b, err := l.Call(t.Context(), "up", 1, []byte(`{"after":9}`)); err != nil || string(b) != `{"items":null}` {

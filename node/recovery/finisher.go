@@ -10,15 +10,16 @@ import (
 
 	"warren/broker"
 	"warren/cluster"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/node/groups"
 	"warren/node/peers"
 )
 
-const (
-	hasPlanCall = peers.Call[struct{}, bool](peers.Recovering)
-	callTimeout = time.Second
-)
+const callTimeout = time.Second
+
+var hasPlanCall = remote.JSON[struct{}, bool](peers.Recovering)
 
 // ErrUnfinished is returned for a membership change that is requested during a recovery.
 var ErrUnfinished = errors.New("the cluster is finishing a recovery")
@@ -129,6 +130,6 @@ func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	hasPlan, err := hasPlanCall.Send(ctx, f.Cluster, leader, struct{}{})
+	hasPlan, err := hasPlanCall.Send(ctx, rpc.To(f.Cluster, leader), struct{}{})
 	return err == nil && !hasPlan
 }

@@ -9,17 +9,19 @@ import (
 	"slices"
 
 	"warren/broker"
+	"warren/cluster/rpc"
 	"warren/frontend"
 	"warren/internal/budget"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/certificate"
 	"warren/node/peers"
 )
 
-const (
-	connectionsCall = peers.Call[connectionsRequest, connectionsPage](peers.Connections)
-	closeConnection = peers.Call[closeRequest, bool](peers.CloseConnection)
+var (
+	connectionsCall = remote.JSON[connectionsRequest, connectionsPage](peers.Connections)
+	closeConnection = remote.JSON[closeRequest, bool](peers.CloseConnection)
 	listChannels    = peers.List[api.Channel](peers.Channels)
 	listConsumers   = peers.List[api.Consumer](peers.Consumers)
 )
@@ -103,7 +105,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 
 func (cs *Clients) fetchConnections(ctx context.Context, peer, name string) ([]api.Connection, error) {
 	return peers.ReadPages(func(after uint64) (all []api.Connection, next uint64, err error) {
-		p, err := connectionsCall.Send(ctx, cs.Peers, peer, connectionsRequest{name, after})
+		p, err := connectionsCall.Send(ctx, rpc.To(cs.Peers, peer), connectionsRequest{name, after})
 		for _, raw := range p.Connections {
 			c := api.Connection{NodeID: peer}
 			err = cmp.Or(err, json.Unmarshal(raw, &c))
@@ -128,7 +130,7 @@ func (cs *Clients) CloseConnection(ctx context.Context, c api.Connection, reason
 	if c.NodeID == cs.ID {
 		return cs.Frontend.CloseConnection(c.Name, reason)
 	}
-	closed, err := closeConnection.Send(ctx, cs.Peers, c.NodeID, closeRequest{c.Name, reason})
+	closed, err := closeConnection.Send(ctx, rpc.To(cs.Peers, c.NodeID), closeRequest{c.Name, reason})
 	if err != nil {
 		cs.Peers.Log.Warn("failed to close a connection on another node", "peer", c.NodeID, "name", c.Name, "err", err)
 	}

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"warren/cluster/rpc"
 	"warren/frontend"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/management/flowmap"
 	"warren/node/peers"
@@ -33,7 +35,7 @@ type Flows struct {
 
 // HandlePeers registers the handler for other nodes' requests.
 func (f Flows) HandlePeers() {
-	peers.Call[peers.Filter, flowsPage[json.RawMessage]](peers.Flows).Handle(f.Peers,
+	remote.JSON[peers.Filter, flowsPage[json.RawMessage]](peers.Flows).Handle(f.Peers,
 		func(ctx context.Context, _ string, r peers.Filter) (flowsPage[json.RawMessage], error) {
 			all, complete := f.localClients(ctx, r.VHost)
 			page, err := peers.FillPage(len(all), func(i int) any { return all[i] })
@@ -48,7 +50,7 @@ func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) 
 	all, complete := f.localClients(ctx, vhost)
 	responded := 1
 	peers.CallAll(f.Peers, func(peer string) (flowsPage[flowmap.Client], error) {
-		return peers.Call[peers.Filter, flowsPage[flowmap.Client]](peers.Flows).Send(ctx, f.Peers, peer, peers.Filter{VHost: vhost})
+		return remote.JSON[peers.Filter, flowsPage[flowmap.Client]](peers.Flows).Send(ctx, rpc.To(f.Peers, peer), peers.Filter{VHost: vhost})
 	}, func(peer string, remote flowsPage[flowmap.Client], err error) {
 		if err != nil {
 			f.Peers.Log.Debug("a node did not respond, and its clients are omitted from the map", "peer", peer, "err", err)

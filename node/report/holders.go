@@ -7,24 +7,27 @@ import (
 	"slices"
 	"strings"
 
+	"warren/cluster/rpc"
 	"warren/frontend"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 const (
-	holdersCall = peers.Call[api.HolderQuery, []api.Holder](peers.Holders)
 	// holdersMax limits a node's response, and labelBytesMax the names in it that clients choose.
 	holdersMax    = 300
 	labelBytesMax = 100
 )
 
+var holdersCall = remote.JSON[api.HolderQuery, []api.Holder](peers.Holders)
+
 // Holders returns the holders that a query selects. It omits the nodes that do not respond.
 func (cs *Clients) Holders(ctx context.Context, q api.HolderQuery) []api.Holder {
 	all := cs.localHolders(q)
 	peers.CallAll(cs.Peers, func(peer string) ([]api.Holder, error) {
-		return holdersCall.Send(ctx, cs.Peers, peer, q)
+		return holdersCall.Send(ctx, rpc.To(cs.Peers, peer), q)
 	}, func(_ string, remote []api.Holder, _ error) {
 		all = append(all, remote...)
 	})

@@ -11,8 +11,10 @@ import (
 
 	"warren/broker/shard"
 	"warren/broker/topology/arguments"
+	"warren/cluster/rpc"
 	"warren/frontend"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
@@ -22,11 +24,10 @@ import (
 	"warren/node/streams"
 )
 
-const (
-	infoCall = peers.Call[struct{}, api.NodeInfo](peers.NodeInfo)
-	// infoTimeout is how long a request for NodeInfo waits for other nodes.
-	infoTimeout = 2 * time.Second
-)
+// infoTimeout is how long a request for NodeInfo waits for other nodes.
+const infoTimeout = 2 * time.Second
+
+var infoCall = remote.JSON[struct{}, api.NodeInfo](peers.NodeInfo)
 
 // HandlePeers registers the handlers for other nodes' requests for NodeInfo and NodeSpace.
 func (r *Reporter) HandlePeers() {
@@ -38,7 +39,7 @@ func (r *Reporter) HandlePeers() {
 
 // InfoOf asks one node for its NodeInfo.
 func InfoOf(ctx context.Context, t peers.Transport, peer string) (api.NodeInfo, error) {
-	return infoCall.Send(ctx, t, peer, struct{}{})
+	return infoCall.Send(ctx, rpc.To(t, peer), struct{}{})
 }
 
 func (r *Reporter) infoWithProgress() api.NodeInfo {
@@ -54,7 +55,7 @@ func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 	defer cancel()
 	all := []api.NodeInfo{r.infoWithProgress()}
 	peers.CallAll(r.Peers, func(peer string) (api.NodeInfo, error) {
-		return infoCall.Send(ctx, r.Peers, peer, struct{}{})
+		return infoCall.Send(ctx, rpc.To(r.Peers, peer), struct{}{})
 	}, func(peer string, remote api.NodeInfo, err error) {
 		if err != nil {
 			r.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", err)

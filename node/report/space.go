@@ -8,15 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 const (
-	// The request names the vhosts of interest, or is nil for all.
-	spaceCall    = peers.Call[[]string, api.NodeSpace](peers.Space)
 	spaceTimeout = 800 * time.Millisecond
 
 	// A node reports more queues than are shown, because a user may not see all of them. It adds the largest of each
@@ -28,6 +28,9 @@ const (
 	surveyReuseFactor              = 100
 	surveyReuseMin, surveyReuseMax = time.Second, 30 * time.Second
 )
+
+// The request names the vhosts of interest, or is nil for all.
+var spaceCall = remote.JSON[[]string, api.NodeSpace](peers.Space)
 
 // survey has the sizes of this node's replicas. It is immutable, and made only on request.
 type survey struct {
@@ -54,7 +57,7 @@ func (r *Reporter) Space(ctx context.Context, vhosts []string) []api.NodeSpace {
 
 	var all []api.NodeSpace
 	peers.CallAll(r.Peers, func(peer string) (api.NodeSpace, error) {
-		return spaceCall.Send(ctx, r.Peers, peer, vhosts)
+		return spaceCall.Send(ctx, rpc.To(r.Peers, peer), vhosts)
 	}, func(_ string, remote api.NodeSpace, err error) {
 		if err == nil {
 			all = append(all, remote)

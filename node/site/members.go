@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"warren/broker/standby"
+	"warren/cluster/rpc"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node/peers"
 )
 
-const (
-	memberCall = peers.Call[standby.MemberQuery, standby.Member](peers.SiteMember)
-	// memberTimeout is how long other nodes have to describe themselves.
-	memberTimeout = 2 * time.Second
-)
+// memberTimeout is how long other nodes have to describe themselves.
+const memberTimeout = 2 * time.Second
+
+var memberCall = remote.JSON[standby.MemberQuery, standby.Member](peers.SiteMember)
 
 // HandlePeers registers the handler for other nodes' requests.
 func (s *Site) HandlePeers() {
@@ -31,7 +32,7 @@ func (s *Site) members(ctx context.Context, q standby.MemberQuery) map[mq.NodeID
 	defer cancel()
 	all := map[mq.NodeID]standby.Member{s.cfg.ID: s.describeNode(q)}
 	peers.CallAll(s.cfg.Peers, func(peer string) (standby.Member, error) {
-		return memberCall.Send(ctx, s.cfg.Peers, peer, q)
+		return memberCall.Send(ctx, rpc.To(s.cfg.Peers, peer), q)
 	}, func(peer string, m standby.Member, err error) {
 		if err == nil {
 			all[mq.NodeID(peer)] = m

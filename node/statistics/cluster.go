@@ -7,19 +7,24 @@ import (
 	"sync"
 	"time"
 
+	"warren/cluster/rpc"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
 const (
-	trendsCall  = peers.Call[trendsRequest, nodeSample](peers.Trends)
-	rankingCall = peers.Call[rankRequest, []byte](peers.Ranking)
 	// callTimeout is how long a request waits for other nodes.
 	callTimeout = 2 * time.Second
 	// refsMax is the maximum number of objects in one request. It exceeds the page size of the API.
 	refsMax = 1000
+)
+
+var (
+	trendsCall  = remote.JSON[trendsRequest, nodeSample](peers.Trends)
+	rankingCall = remote.JSON[rankRequest, []byte](peers.Ranking)
 )
 
 // History merges the samples of the nodes that respond.
@@ -62,7 +67,7 @@ type rankRequest struct {
 func (h History) HandlePeers() {
 	trendsCall.Handle(h.Peers, func(_ context.Context, _ string, r trendsRequest) (nodeSample, error) {
 		if len(r.Refs) > refsMax {
-			return nodeSample{}, peers.ErrMalformed
+			return nodeSample{}, remote.ErrMalformed
 		}
 		return h.Sampler.localSample(&r), nil
 	})
@@ -83,13 +88,13 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 		samples := []nodeSample{h.Sampler.localSample(&request)}
 		peers.CallAll(h.Peers, func(peer string) (nodeSample, error) {
 			return h.fetchTrends(ctx, peer, request)
-		}, func(peer string, remote nodeSample, err error) {
-			if err != nil || remote.Coverage == nil || len(remote.Trends) != len(batch) {
-				h.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
+		}, func(peer string, sample nodeSample, err error) {
+			if err != nil || sample.Coverage == nil || len(sample.Trends) != len(batch) {
+				h.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", cmp.Or(err, remote.ErrMalformed))
 				return
 			}
-			remote.node = peer
-			samples = append(samples, remote)
+			sample.node = peer
+			samples = append(samples, sample)
 		})
 		c := newCoverageCheck(h.Sampler.src.Broker.View(), samples, &r)
 		for i, ref := range batch {
@@ -105,7 +110,7 @@ func (h History) fetchTrends(ctx context.Context, peer string, request trendsReq
 	if _, skip := timedOut.Load(peer); skip {
 		return nodeSample{}, context.DeadlineExceeded
 	}
-	sample, err := trendsCall.Send(ctx, h.Peers, peer, request)
+	sample, err := trendsCall.Send(ctx, rpc.To(h.Peers, peer), request)
 	if err != nil && ctx.Err() != nil {
 		timedOut.Store(peer, true)
 	}
@@ -122,7 +127,7 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 	defer cancel()
 	peers.CallAll(h.Peers, func(peer string) ([]Ranked, error) {
 		return peers.ReadPages(func(after uint64) ([]Ranked, uint64, error) {
-			b, err := rankingCall.Send(ctx, h.Peers, peer, rankRequest{column, after})
+			b, err := rankingCall.Send(ctx, rpc.To(h.Peers, peer), rankRequest{column, after})
 			if err != nil {
 				return nil, 0, err
 			}

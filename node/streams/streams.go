@@ -9,15 +9,17 @@ import (
 	"time"
 
 	"warren/broker"
+	"warren/cluster/rpc"
 	"warren/frontend"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
 )
 
-const (
-	sharesCall   = peers.Call[[]mq.QueueID, []api.StreamShare](peers.StreamShares)
+var (
+	sharesCall   = remote.JSON[[]mq.QueueID, []api.StreamShare](peers.StreamShares)
 	listClients  = peers.List[api.StreamClient](peers.StreamClients)
 	listTracking = peers.List[api.StreamTracking](peers.StreamTracking)
 )
@@ -61,7 +63,7 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 	all := r.LocalShares(ids)
 	peers.CallAll(r.Peers, func(peer string) (remote []api.StreamShare, err error) {
 		for batch := range slices.Chunk(ids, streamsPerRequest) {
-			more, err := sharesCall.Send(ctx, r.Peers, peer, batch)
+			more, err := sharesCall.Send(ctx, rpc.To(r.Peers, peer), batch)
 			if err != nil {
 				return remote, err
 			}

@@ -372,23 +372,19 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 		return len(fx.folder.listFiles())
 	}
 	var got []uint64
-	q, seq := uint64(0), uint64(0)
-	for {
-		l, at, ok := v.UncachedRead(q, seq)
-		if !ok {
-			break
-		}
-		if err := l.Load(); err != nil {
+	for q := range uint64(10) {
+		err := Walk(0, func(seq uint64) *UncachedRead { return v.UncachedRead(q, seq) }, func(at uint64, r Record) bool {
+			if !bytes.Equal(r.Body, testBody(q, at, 1000)) {
+				t.Fatalf("message %d of queue %d differs", at, q)
+			}
+			got = append(got, q*10_000+at)
+			if v.ReleaseBefore(q, at+1); countFiles() == 0 && len(got) < count-1500+10 {
+				t.Fatal("the view released unread messages")
+			}
+			return true
+		})
+		if err != nil {
 			t.Fatal(err)
-		}
-		q, seq = l.Queue(), at+1
-		if r := l.Record(at); !l.Has(at) || !bytes.Equal(r.Body, testBody(q, at, 1000)) {
-			t.Fatalf("message %d of queue %d differs", at, q)
-		}
-		l.Release()
-		got = append(got, q*10_000+at)
-		if v.ReleaseBefore(q, seq); countFiles() == 0 && len(got) < count-1500+10 {
-			t.Fatal("the view released unread messages")
 		}
 	}
 	if len(got) != 1+count-1500+10 || got[0] != 10_006 || got[1] != 11_501 || !slices.IsSorted(got) {

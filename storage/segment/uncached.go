@@ -40,26 +40,25 @@ func (s *Store) UncachedReadOf(class Class, q, seq uint64, backward bool) (l *Un
 	return nil, 0, false
 }
 
-// UncachedRead captures the chunk with the view's first message at or after seq of queue q, continuing with
-// later queues. ok is false if there is none. The caller must release the result.
-func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, found uint64, ok bool) {
-	for i := sort.Search(len(v.queues), func(i int) bool { return v.queues[i].id >= q }); i < len(v.queues); i++ {
-		vq := &v.queues[i]
-		if vq.id > q {
-			seq = 0
-		}
-		j := sort.Search(len(vq.chunks), func(j int) bool { return vq.chunks[j].first+uint64(vq.chunks[j].slots) > seq })
-		for ; j < len(vq.chunks); j++ {
-			if found, ok := vq.chunks[j].nextLive(seq); ok {
-				l := &UncachedRead{queue: vq.id, chunk: vq.chunks[j]}
-				if l.chunk.file != nil {
-					l.chunk.file.ref()
-				}
-				return l, found, true
+// UncachedRead captures the chunk with the view's first message of queue q at or after seq, or returns nil. The caller
+// must release the result.
+func (v *View) UncachedRead(q, seq uint64) *UncachedRead {
+	i := sort.Search(len(v.queues), func(i int) bool { return v.queues[i].id >= q })
+	if i == len(v.queues) || v.queues[i].id != q {
+		return nil
+	}
+
+	chunks := v.queues[i].chunks
+	start := sort.Search(len(chunks), func(j int) bool { return chunks[j].first+uint64(chunks[j].slots) > seq })
+	for _, chunk := range chunks[start:] {
+		if _, ok := chunk.nextLive(seq); ok {
+			if chunk.file != nil {
+				chunk.file.ref()
 			}
+			return &UncachedRead{queue: q, chunk: chunk}
 		}
 	}
-	return nil, 0, false
+	return nil
 }
 
 // ReleaseBefore releases the chunks before seq of queue q, for a caller that reads the view forwards.

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
@@ -31,14 +32,12 @@ type Capture struct {
 
 	bodies  *segment.View
 	queues  map[mq.QueueID]queueState
+	order   []mq.QueueID // the keys of queues, sorted
 	indexes map[mq.QueueID]*capturedIndex
 	// onDamage is called when a message cannot be read.
 	onDamage func(error)
-	// queue and seq are the read position. chunk holds the messages there, or is nil if they are not loaded.
-	queue mq.QueueID
-	seq   mq.Seq
+	// chunk holds the messages that were read last, with which the next page usually begins. It may be nil.
 	chunk *segment.UncachedRead
-	which selection
 }
 
 // queueState is the delivery state of a queue's messages, which is not stored with their bodies.
@@ -77,7 +76,7 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 			s.notes = map[mq.Seq]deliveryHistory{}
 			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq), q.Annotations(seq)} })
 		}
-		c.queues[id] = s
+		c.queues[id], c.order = s, append(c.order, id)
 	}
 	return c
 }
@@ -106,87 +105,86 @@ func (c *Capture) reportDamage(err error) error {
 	return err
 }
 
-// seek moves to seq of queue q. With selectOnce it releases the earlier messages, which the reader has received.
-// The position may be unchanged.
-func (c *Capture) seek(q mq.QueueID, seq mq.Seq, which selection) {
-	if c.which = which; which == selectOnce {
-		c.bodies.ReleaseBefore(uint64(q), uint64(seq))
+// messageVisitor returns false to end a read.
+type messageVisitor = func(mq.QueueID, mq.Stored) (more bool)
+
+// each visits the selected messages from a position on. With selectOnce it releases the earlier ones, which the reader
+// has received.
+func (c *Capture) each(from position, which selection, visit messageVisitor) error {
+	switch which {
+	case selectEntries:
+		return c.eachEntry(from, visit)
+	case selectOnce:
+		c.bodies.ReleaseBefore(uint64(from.queue), uint64(from.seq))
 	}
-	if q != c.queue || seq != c.seq {
-		c.releaseChunk()
-		c.queue, c.seq = q, seq
+
+	start, _ := slices.BinarySearch(c.order, from.queue)
+	for _, id := range c.order[start:] {
+		if id != from.queue && which >= selectQueue {
+			break
+		}
+		if id != from.queue {
+			from.seq = 0
+		}
+
+		more := true
+		open := func(seq uint64) *segment.UncachedRead { return c.openChunk(id, seq, which) }
+		err := segment.Walk(uint64(from.seq), open, func(seq uint64, r segment.Record) bool {
+			more = !c.isSelected(id, mq.Seq(seq), which) || visit(id, c.message(id, mq.Seq(seq), r))
+			return more
+		})
+		if err != nil {
+			c.chunk = nil
+			return c.reportDamage(err)
+		}
+		if !more {
+			break
+		}
 	}
+	return nil
 }
 
-// next returns the next message. ok is false at the end.
-func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
-	if c.which == selectEntries {
-		return c.nextEntry()
+// openChunk returns the next chunk of a queue that may have selected messages, or nil. The caller must load and release it.
+func (c *Capture) openChunk(id mq.QueueID, seq uint64, which selection) *segment.UncachedRead {
+	if c.chunk != nil && c.chunk.Queue() == uint64(id) {
+		if first, last := c.chunk.Span(); first <= seq && seq <= last {
+			return c.chunk
+		}
 	}
-	for {
-		for c.chunk != nil {
-			_, last := c.chunk.Span()
-			if uint64(c.seq) > last {
-				c.releaseChunk()
-				break
-			}
-			seq := c.seq
-			c.seq++
-			if c.chunk.Has(uint64(seq)) && c.isSelected(c.queue, seq) {
-				return c.queue, c.message(seq), true, nil
-			}
+
+	for c.chunk = c.bodies.UncachedRead(uint64(id), seq); c.chunk != nil; c.chunk = c.bodies.UncachedRead(uint64(id), seq) {
+		first, last := c.chunk.Span()
+		if which != selectDeparting || c.anyDeparting(id, mq.Seq(max(first, seq)), mq.Seq(last)) {
+			break
 		}
-		read, firstSeq, found := c.bodies.UncachedRead(uint64(c.queue), uint64(c.seq))
-		if !found {
-			return 0, m, false, nil
-		}
-		if c.which >= selectQueue && mq.QueueID(read.Queue()) != c.queue {
-			read.Release()
-			return 0, m, false, nil
-		}
-		if _, captured := c.queues[mq.QueueID(read.Queue())]; !captured {
-			c.queue, c.seq = mq.QueueID(read.Queue())+1, 0
-			read.Release()
-			continue
-		}
-		if _, last := read.Span(); c.which == selectDeparting && !c.anyDeparting(mq.Seq(firstSeq), mq.Seq(last)) {
-			c.seq = mq.Seq(last) + 1
-			read.Release()
-			continue
-		}
-		if err := c.reportDamage(read.Load()); err != nil {
-			read.Release()
-			return 0, m, false, err
-		}
-		c.chunk, c.queue, c.seq = read, mq.QueueID(read.Queue()), mq.Seq(firstSeq)
+		c.chunk.Release()
+		seq = last + 1
 	}
+	return c.chunk
 }
 
-func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq) bool {
+func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq, which selection) bool {
 	if first := c.queues[q].firstUncommitted; first != 0 && seq >= first {
 		return false
 	}
-	if c.which == selectDeparting || c.queues[q].isCompacted {
+	if which == selectDeparting || c.queues[q].isCompacted {
 		return c.isDeparting(q, seq)
 	}
 	return true
 }
 
-// anyDeparting reports whether the current queue has a departing message in first..last.
-func (c *Capture) anyDeparting(first, last mq.Seq) bool {
+// anyDeparting reports whether a queue has a departing message in first..last.
+func (c *Capture) anyDeparting(q mq.QueueID, first, last mq.Seq) bool {
 	for seq := first; seq <= last; seq++ {
-		if c.isDeparting(c.queue, seq) {
+		if c.isDeparting(q, seq) {
 			return true
 		}
 	}
 	return false
 }
 
-// unread makes next return its last message again.
-func (c *Capture) unread() { c.seq-- }
-
-func (c *Capture) message(seq mq.Seq) mq.Stored {
-	r, s := c.chunk.Record(uint64(seq)), c.queues[c.queue]
+func (c *Capture) message(q mq.QueueID, seq mq.Seq, r segment.Record) mq.Stored {
+	s := c.queues[q]
 	n := s.notes[seq]
 	return mq.Stored{
 		Seq: seq, Flags: r.Flags, Priority: r.Priority, ExpiryMs: r.ExpiryMs, Content: r.Body,
@@ -195,18 +193,10 @@ func (c *Capture) message(seq mq.Seq) mq.Stored {
 	}
 }
 
-func (c *Capture) releaseChunk() {
-	if c.chunk != nil {
-		c.chunk.Release()
-		c.chunk = nil
-	}
-}
-
 func (c *Capture) release() {
 	if c.streams != nil {
 		c.streams.Release()
 		return
 	}
-	c.releaseChunk()
 	c.bodies.Release()
 }

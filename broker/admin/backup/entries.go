@@ -9,6 +9,7 @@ import (
 	"warren/broker/compacted"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/storage/segment"
 )
 
 // A backup has each entry of a compacted queue as a message; see compacted.ToStored. The queue's other messages are
@@ -35,40 +36,40 @@ func (x *capturedIndex) from(position mq.Seq) *queue.Entry {
 	return x.byPosition[i]
 }
 
-// nextEntry is like next, for selectEntries.
-func (c *Capture) nextEntry() (q mq.QueueID, m mq.Stored, ok bool, err error) {
-	e := c.indexes[c.queue].from(c.seq)
-	if e == nil {
-		return 0, m, false, nil
-	}
-	var content mq.Content
-	if seq := uint64(e.Seq()); seq != 0 {
-		if err := c.loadChunkOf(seq); err != nil {
-			return 0, m, false, err
+// eachEntry is like each, for selectEntries.
+func (c *Capture) eachEntry(from position, visit messageVisitor) error {
+	index := c.indexes[from.queue]
+	for e := index.from(from.seq); e != nil; e = index.from(compacted.Position(e) + 1) {
+		content, err := c.contentOf(from.queue, uint64(e.Seq()))
+		if err != nil || !visit(from.queue, compacted.ToStored(e, content)) {
+			return err
 		}
-		content = c.chunk.Record(seq).Body
 	}
-	m = compacted.ToStored(e, content)
-	c.seq = m.Seq + 1
-	return c.queue, m, true, nil
+	return nil
 }
 
-// loadChunkOf loads a message of the current queue.
-func (c *Capture) loadChunkOf(seq uint64) error {
-	if c.chunk != nil && c.chunk.Has(seq) {
-		return nil
+// contentOf returns the content of an entry, which has none if its seq is 0.
+func (c *Capture) contentOf(id mq.QueueID, seq uint64) (content mq.Content, _ error) {
+	if seq == 0 {
+		return nil, nil
 	}
-	c.releaseChunk()
-	read, found, ok := c.bodies.UncachedRead(uint64(c.queue), seq)
-	if c.chunk = read; !ok || found != seq || read.Queue() != uint64(c.queue) {
-		c.releaseChunk()
-		return fmt.Errorf("the capture lacks message %d of compacted queue %d", seq, c.queue)
+
+	open := func(seq uint64) *segment.UncachedRead { return c.openChunk(id, seq, selectEntries) }
+	err := segment.Walk(seq, open, func(found uint64, r segment.Record) bool {
+		if found == seq {
+			content = r.Body
+		}
+		return false
+	})
+
+	switch {
+	case err != nil:
+		c.chunk = nil
+		return nil, c.reportDamage(err)
+	case content == nil:
+		return nil, fmt.Errorf("the capture lacks message %d of compacted queue %d", seq, id)
 	}
-	err := c.reportDamage(read.Load())
-	if err != nil {
-		c.releaseChunk()
-	}
-	return err
+	return content, nil
 }
 
 // emitEntries calls f with the entries of a capture's compacted queues. It must precede a read with selectOnce.

@@ -9,7 +9,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -73,10 +72,8 @@ func (r *Reader) tryCapture(ctx context.Context, groups []mq.GroupID, timeout ti
 	defer cancel()
 	sources := slices.DeleteFunc(slices.Clone(groups), mq.GroupID.Streams) // a stream hands nothing over
 	holds := make([]uint64, len(sources))
-	err := inParallel(len(sources), func(i int) error {
-		b, err := r.peers.CallLeader(holdCtx, peer.CallBackup, sources[i], fields.AppendUint([]byte{opHold}, uint64(timeout.Milliseconds())))
-		p := fields.Read(b)
-		holds[i] = p.Uint()
+	err := inParallel(len(sources), func(i int) (err error) {
+		holds[i], err = holdCall.Send(holdCtx, r.peers.ToLeader(peer.In(sources[i])), uint64(timeout.Milliseconds()))
 		return err
 	})
 	var transient []mq.GroupID
@@ -112,8 +109,7 @@ func (r *Reader) releaseHolds(ctx context.Context, groups []mq.GroupID, holds []
 	defer cancel()
 	return inParallel(len(groups), func(i int) error {
 		if holds[i] != 0 {
-			b, err := r.peers.CallLeader(ctx, peer.CallBackup, groups[i], fields.AppendUint([]byte{opReleaseHold}, holds[i]))
-			if p := fields.Read(b); err == nil && p.Bool() {
+			if wasHeld, _ := endHoldCall.Send(ctx, r.peers.ToLeader(peer.In(groups[i])), holds[i]); wasHeld {
 				return nil
 			}
 		}
@@ -132,25 +128,21 @@ func inParallel(n int, f func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// serveHold handles opHold and opReleaseHold. A repeated opHold adds a hold that expires, and a
-// repeated opReleaseHold makes the Reader start again.
-func (s *Server) serveHold(req peer.Request, op byte, g mq.GroupID, p *fields.Reader) {
-	arg := p.Uint()
-	switch group := s.group(g); {
-	case p.Err() != nil:
-		req.Fail(peer.ErrFrame)
-	case group == nil:
+// serveHold adds a hold for each request. That of a repeated one expires, and a repeated endHoldCall makes the Reader
+// start again.
+func (s *Server) serveHold(req peer.Request, timeoutMs uint64) {
+	group := s.group(req.Group)
+	if group == nil {
 		req.NotLeader()
-	case op == opReleaseHold:
-		req.OK(fields.AppendBool(nil, group.ReleaseHandovers(arg)))
-	default:
-		timeout := time.Duration(min(arg, uint64(holdTimeoutMax.Milliseconds()))) * time.Millisecond
-		group.HoldHandovers(timeout, func(number uint64, err error) {
-			if err != nil {
-				req.NotLeader()
-			} else {
-				req.OK(fields.AppendUint(nil, number))
-			}
-		})
+		return
 	}
+
+	timeout := time.Duration(min(timeoutMs, uint64(holdTimeoutMax.Milliseconds()))) * time.Millisecond
+	group.HoldHandovers(timeout, func(number uint64, err error) {
+		if err != nil {
+			req.NotLeader()
+		} else {
+			req.OK(holdCall, number)
+		}
+	})
 }

@@ -10,7 +10,6 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -53,7 +52,7 @@ type Router interface {
 func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.View) error {
 	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()
-	summaries := make([][]byte, len(r.captures))
+	summaries := make([]*summary, len(r.captures))
 	if err := inParallel(len(r.captures), func(i int) (err error) {
 		summaries[i], err = r.fetchSummary(ctx, r.captures[i])
 		if isTransient(r.captures[i].group) {
@@ -69,15 +68,11 @@ func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.
 		if summaries[i] == nil {
 			continue
 		}
-		p := fields.Read(summaries[i])
-		pl.sourceIDs[c.group] = p.Uint()
-		for p.More() {
-			if s := readQueueSummary(&p); !pl.addQueue(c, &s, before) {
-				p.Fail()
+		pl.sourceIDs[c.group] = summaries[i].sourceID
+		for _, s := range summaries[i].queues {
+			if !pl.addQueue(c, &s, before) {
+				return peer.ErrFrame
 			}
-		}
-		if p.Err() != nil {
-			return peer.ErrFrame
 		}
 	}
 	r.placement = pl
@@ -101,8 +96,12 @@ func (pl *placement) addQueue(c captureRef, s *queueSummary, before *meta.View) 
 	if s.closed {
 		pl.closed[s.id] = true
 	}
-	if earlier := before.QueueByID(s.id); q == nil && !s.closed && s.final.Address == nil && earlier != nil && earlier.Group == c.group && earlier.Role == meta.ClientQueue {
-		// The leader learned of the deletion after the capture.
+
+	// The queue is deleted, but its leader learned of that only after the capture.
+	earlier := before.QueueByID(s.id)
+	livedHere := earlier != nil && earlier.Group == c.group && earlier.Role == meta.ClientQueue
+	leaderKnew := s.closed || s.final.Address != nil
+	if q == nil && livedHere && !leaderKnew {
 		s.final = FinalLetters{Address: address.DeadLetter(earlier, address.TimedOut), AtMs: pl.capturedAtMs}
 		pl.sourceDeleted = pl.sourceDeleted || s.hasMessages && !isTransient(c.group)
 	}

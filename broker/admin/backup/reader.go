@@ -13,6 +13,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -43,9 +44,8 @@ type Reader struct {
 }
 
 type captureRef struct {
-	group  mq.GroupID
-	node   mq.NodeID
-	number uint64
+	group mq.GroupID
+	peer.CaptureRef
 }
 
 // Metadata is the interface to this node's metadata replica.
@@ -141,23 +141,20 @@ func newReader(ctx context.Context, peers *peer.Peers, v *meta.View, partial boo
 // captureGroups adds the captures of some groups, as far as they succeed. It returns the in-memory groups
 // that their handovers go to.
 func (r *Reader) captureGroups(ctx context.Context, groups []mq.GroupID) (transient []mq.GroupID, _ error) {
-	responses := make([][]byte, len(groups))
+	responses := make([]captured, len(groups))
 	err := inParallel(len(groups), func(i int) (err error) {
-		responses[i], err = r.peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{opCapture})
+		responses[i], err = captureCall.Send(ctx, r.peers.ToLeader(peer.In(groups[i])), struct{}{})
 		return err
 	})
-	for i, b := range responses {
-		p := fields.Read(b)
-		c := captureRef{groups[i], mq.NodeID(p.Text()), p.Uint()}
-		for p.More() {
-			if g := mq.GroupID(p.Uint()); !slices.Contains(transient, g) {
+
+	for i, response := range responses {
+		if response.Node != "" {
+			r.captures = append(r.captures, captureRef{groups[i], response.CaptureRef})
+		}
+		for _, g := range response.transient {
+			if !slices.Contains(transient, g) {
 				transient = append(transient, g)
 			}
-		}
-		if p.Err() == nil {
-			r.captures = append(r.captures, c)
-		} else if err == nil {
-			err = p.Err()
 		}
 	}
 	return transient, err
@@ -178,15 +175,15 @@ func (r *Reader) keepAlive(ctx context.Context) {
 		case <-tick.C:
 		}
 		for _, c := range r.captures {
-			_, _ = r.sendControl(ctx, c, opKeepAlive) // the next read reports any error
+			r.sendControl(ctx, c, keepAliveCall) // the next read reports any error
 		}
 	}
 }
 
-func (r *Reader) sendControl(ctx context.Context, c captureRef, kind byte) ([]byte, error) {
+func (r *Reader) sendControl(ctx context.Context, c captureRef, call remote.Call[uint64, struct{}]) {
 	ctx, cancel := context.WithTimeout(ctx, keepAliveInterval)
 	defer cancel()
-	return r.peers.Call(ctx, c.node, peer.CallBackup, fields.AppendUint([]byte{kind}, c.number))
+	_, _ = call.Send(ctx, r.peers.ToNode(c.Node), c.Number)
 }
 
 // Close releases the captures.
@@ -196,13 +193,8 @@ func (r *Reader) Close(ctx context.Context) {
 	}
 	r.wg.Wait()
 	for _, c := range r.captures {
-		_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // on failure, the capture expires
+		r.sendControl(context.WithoutCancel(ctx), c, releaseCall) // on failure, the capture expires
 	}
-}
-
-type position struct {
-	queue mq.QueueID
-	seq   mq.Seq
 }
 
 // Each calls f with every queued message, ordered by group, queue and position, until f returns an error. The
@@ -252,7 +244,7 @@ func (r *Reader) readMessages(ctx context.Context, c captureRef, first mq.QueueI
 		}
 		prevPos := pos
 		if err == nil {
-			err = r.readPage(ctx, c.node, response, &pos, f)
+			err = r.readPage(ctx, c.Node, response, &pos, f)
 		}
 		if pos != prevPos {
 			lastProgress = time.Now()
@@ -282,19 +274,30 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 }
 
 func (r *Reader) fetchPage(ctx context.Context, c captureRef, pos position, which selection) ([]byte, error) {
-	request := fields.AppendUint([]byte{opPage}, c.number)
-	request = fields.AppendUint(fields.AppendUint(request, uint64(pos.queue)), uint64(pos.seq))
-	if which != selectOnce {
-		request[0] = opSelectedPage
-		request = fields.AppendUint(request, uint64(which))
+	call := selectedPageCall
+	if which == selectOnce {
+		call = pageCall
 	}
-	b, err := r.peers.Call(ctx, c.node, peer.CallBackup, request)
+	b, err := call.Send(ctx, r.peers.ToNode(c.Node), pageQuery{capture: c.Number, from: pos, which: which})
 	return b, classifyError(err)
+}
+
+// ask sends a request to the node that has a capture, and repeats it after a lost connection.
+func (r *Reader) ask[Q, R any](ctx context.Context, call remote.Call[Q, R], c captureRef, query Q) (R, error) {
+	for start := time.Now(); ; {
+		response, err := call.Send(ctx, r.peers.ToNode(c.Node), query)
+		if err == nil {
+			return response, nil
+		}
+		if err = r.backOff(ctx, classifyError(err), start); err != nil {
+			return response, err
+		}
+	}
 }
 
 // classifyError wraps err in a connectionError unless the remote node returned it.
 func classifyError(err error) error {
-	if remote := (*mq.Error)(nil); err == nil || errors.As(err, &remote) {
+	if _, isRemote := errors.AsType[*mq.Error](err); err == nil || isRemote || errors.Is(err, remote.ErrMalformed) {
 		return err
 	}
 	return connectionError{err}

@@ -2,15 +2,13 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
-	"sync"
 	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/fork"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -22,25 +20,6 @@ const (
 	idleTimeout = time.Minute
 	// pageBytes is the size of one response. A final large message is sent by reference, and is not counted.
 	pageBytes = peer.LendAbove
-)
-
-// The operations of a peer.CallBackup. Numbers 0 and 4 are retired.
-const (
-	opPage         = 1 // uvarint number | uvarint queue | uvarint seq
-	opKeepAlive    = 2 // uvarint number
-	opRelease      = 3 // uvarint number
-	opSummary      = 8 // uvarint number | uvarint offset
-	opSelectedPage = 9 // like opPage, followed by: uvarint selection
-
-	// The following go to a leader.
-
-	opHold        = 5  // uvarint timeout in ms; the response has the hold's number
-	opReleaseHold = 6  // uvarint number of the hold; the response is a bool: the hold was still in effect
-	opCapture     = 7  // the response has the leader's node ID, the capture's number, and the in-memory destination groups
-	opCompare     = 10 // fork.Messages of one queue; the response has a bool for each
-	opEnds        = 11 // uvarint fence | uvarint first queue; the response has fork.Ends
-	opRestored    = 12 // uvarint queue | uvarint source; the response has the last position from that source
-	opUndone      = 13 // uvarint queue | uvarint first seq; the response has a fork.UndonePage
 )
 
 var (
@@ -72,121 +51,120 @@ type Group interface {
 type Server struct {
 	group      func(mq.GroupID) Group
 	lentBodies *peer.Bodies
+	captures   *peer.Captures[*heldCapture]
 	// pageBytes and lendAbove are the constants pageBytes and peer.LendAbove, or lower configured limits.
 	pageBytes, lendAbove int
-
-	mu       sync.Mutex
-	captures map[uint64]*heldCapture
 }
 
 type heldCapture struct {
-	group     mq.GroupID
-	idleTimer *time.Timer
+	group mq.GroupID
 
-	// busy locks the remaining fields during reads. It is no mutex, because its holder may wait for a stream on a
-	// full disk, and simulated time stops while a goroutine waits for a mutex.
-	busy     chan struct{}
-	capture  *Capture // nil once it is released
-	prepared bool     // see Server.serveSummary
-	page     []byte   // the buffer of the last page, which the next one reuses
+	peer.CaptureLock          // guards the remaining fields
+	capture          *Capture // nil once it is released
+	prepared         bool     // see Server.serveSummary
+	page             []byte   // the buffer of the last page, which the next one reuses
 }
 
-func (h *heldCapture) lock()   { h.busy <- struct{}{} }
-func (h *heldCapture) unlock() { <-h.busy }
+func (h *heldCapture) release() {
+	h.Lock()
+	defer h.Unlock()
+	h.capture.release()
+	h.capture = nil
+}
 
 // NewServer returns a Server without captures. group returns this node's replica, or nil. lentBodies
 // holds the large bodies that other nodes may fetch from this node.
 func NewServer(group func(mq.GroupID) Group, lentBodies *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
-		group: group, lentBodies: lentBodies, captures: map[uint64]*heldCapture{},
-		pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
+		group:      group,
+		lentBodies: lentBodies,
+		captures:   peer.NewCaptures(idleTimeout, (*heldCapture).release),
+		pageBytes:  tuning.Lower(l.BackupPageBytes, pageBytes),
+		lendAbove:  tuning.Lower(l.LendAboveBytes, peer.LendAbove),
 	}
 }
 
-// Serve handles a peer.CallBackup for group g.
-func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
-	kind := p.Byte()
-	switch kind {
-	case opCapture:
-		go s.serveCapture(req, g) // may block on disk I/O
-		return
-	case opCompare:
-		s.serveCompare(req, g, p)
-		return
-	case opEnds:
-		s.serveEnds(req, g, p)
-		return
-	case opRestored, opUndone:
-		s.serveInventory(req, kind, g, p)
-		return
-	case opHold, opReleaseHold:
-		s.serveHold(req, kind, g, p)
-		return
-	}
-	number := p.Uint()
-	q, seq, which, offset := mq.QueueID(0), mq.Seq(0), selectOnce, uint64(0)
-	switch kind {
-	case opPage:
-		q, seq = mq.QueueID(p.Uint()), mq.Seq(p.Uint())
-	case opSelectedPage:
-		q, seq, which = mq.QueueID(p.Uint()), mq.Seq(p.Uint()), selection(p.UpTo(uint64(selectEntries)))
-	case opSummary:
-		offset = p.Uint()
-	case opKeepAlive, opRelease:
-	default:
-		p.Fail()
-	}
-	if p.Err() != nil {
-		req.Fail(peer.ErrFrame)
-		return
-	}
-	switch held := s.renewCapture(number); {
-	case kind == opRelease:
-		go func() { // may wait for a page read, if the operator cancels during one
-			s.release(number)
-			req.OK(nil)
-		}()
-	case held == nil:
-		req.Fail(errCaptureGone)
-	case kind == opKeepAlive:
-		req.OK(nil)
-	case kind == opSummary:
-		go s.serveSummary(req, held, offset) // may block on disk I/O
-	default:
-		go s.servePage(req, held, q, seq, which) // may block on disk I/O
-	}
+// Close releases all captures.
+func (s *Server) Close() { s.captures.Close() }
+
+// Register adds the handlers of the requests in calls.go.
+func (s *Server) Register(t *peer.Handlers) {
+	t.Add(holdCall, s.serveHold)
+	t.Add(captureCall, func(req peer.Request, _ struct{}) { go s.serveCapture(req) }) // may block on disk I/O
+	s.addForLeader(t, endHoldCall, func(g Group, number uint64) (bool, error) { return g.ReleaseHandovers(number), nil })
+	s.addForLeader(t, compareCall, compare)
+	s.addForLeader(t, endsCall, func(g Group, q endsQuery) ([]fork.End, error) { return g.Ends(q.fence, q.from, endsMax) })
+	s.addForLeader(t, restoredCall, func(g Group, q restoredQuery) (mq.Seq, error) { return g.RestoredUpTo(q.queue, q.sourceID) })
+	s.addForLeader(t, undoneCall, func(g Group, from position) (fork.UndonePage, error) { return g.ListUndone(from.queue, from.seq) })
+
+	t.Add(keepAliveCall, s.serveKeepAlive)
+	t.Add(releaseCall, s.serveRelease)
+	t.Add(summaryCall, s.serveSummary)
+	t.Add(pageCall, s.servePage)
+	t.Add(selectedPageCall, s.servePage)
+
+	s.addForStreams(t, nextStreamCall, nextStream)
+	s.addForStreams(t, chunksCall, s.readChunks)
+	s.addForStreams(t, namesCall, readNames)
+	s.addForStreams(t, verifyCall, verifyChunk)
 }
 
-// renewCapture returns a capture and restarts its idle timer. It returns nil if the capture is gone or being
-// released.
-func (s *Server) renewCapture(number uint64) *heldCapture {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if x := s.captures[number]; x != nil && x.idleTimer.Reset(idleTimeout) {
-		return x
-	}
-	return nil
-}
-
-func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
-	s.mu.Lock()
-	count := 0
-	for _, x := range s.captures {
-		if x.group == g {
-			count++
+// addForLeader adds a handler that asks the request's group, and may block on disk I/O.
+func (s *Server) addForLeader[Q, R any](t *peer.Handlers, call remote.Call[Q, R], ask func(Group, Q) (R, error)) {
+	t.Add(call, func(req peer.Request, query Q) {
+		group := s.group(req.Group)
+		if group == nil {
+			req.NotLeader()
+			return
 		}
-	}
-	s.mu.Unlock()
-	if count >= maxCapturesPerGroup {
-		req.Fail(errTooManyBackups)
+
+		go func() {
+			if response, err := ask(group, query); errors.Is(err, ErrNotLeader) {
+				req.NotLeader()
+			} else {
+				req.Respond(call, response, err)
+			}
+		}()
+	})
+}
+
+// withCapture calls read with a capture's lock, on a goroutine that may block on disk I/O. read responds, unless it
+// returns an error.
+func (s *Server) withCapture(req peer.Request, number uint64, read func(*heldCapture) error) {
+	held, ok := s.captures.Renew(number)
+	if !ok {
+		req.Fail(errCaptureGone)
 		return
 	}
-	group := s.group(g)
-	if group == nil {
-		req.NotLeader()
+
+	go func() {
+		held.Lock()
+		defer held.Unlock()
+		if held.capture == nil {
+			req.Fail(errCaptureGone)
+		} else if err := read(held); err != nil {
+			req.Fail(err)
+		}
+	}()
+}
+
+func (s *Server) serveKeepAlive(req peer.Request, number uint64) {
+	if _, ok := s.captures.Renew(number); !ok {
+		req.Fail(errCaptureGone)
 		return
 	}
-	c, err := group.Capture()
+	req.Done()
+}
+
+func (s *Server) serveRelease(req peer.Request, number uint64) {
+	go func() { // may wait for a page read, if the operator cancels during one
+		s.captures.Release(number)
+		req.Done()
+	}()
+}
+
+func (s *Server) serveCapture(req peer.Request) {
+	c, err := s.capture(req.Group)
 	switch {
 	case errors.Is(err, ErrNotLeader):
 		req.NotLeader()
@@ -195,94 +173,72 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 		req.Fail(err)
 		return
 	}
-	transient := c.summarize()
-	var b [8]byte
-	rand.Read(b[:]) // never fails
-	number := binary.LittleEndian.Uint64(b[:])
-	s.mu.Lock()
-	s.captures[number] = &heldCapture{busy: make(chan struct{}, 1), group: g, capture: c, idleTimer: time.AfterFunc(idleTimeout, func() { s.release(number) })}
-	s.mu.Unlock()
-	response := fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)
-	for _, g := range transient {
-		response = fields.AppendUint(response, uint64(g))
-	}
-	if !req.OK(response) {
-		s.release(number)
+
+	response := captured{transient: c.summarize()}
+	response.Node = req.Lane.Self()
+	response.Number = s.captures.Add(&heldCapture{group: req.Group, CaptureLock: peer.NewCaptureLock(), capture: c})
+	if !req.OK(captureCall, response) {
+		s.captures.Release(response.Number)
 	}
 }
 
-func (s *Server) release(number uint64) {
-	s.mu.Lock()
-	held := s.captures[number]
-	delete(s.captures, number)
-	s.mu.Unlock()
-	if held == nil {
-		return
+func (s *Server) capture(g mq.GroupID) (*Capture, error) {
+	count := 0
+	for _, held := range s.captures.All() {
+		if held.group == g {
+			count++
+		}
 	}
-	held.idleTimer.Stop()
-	held.lock()
-	defer held.unlock()
-	held.capture.release()
-	held.capture = nil
-}
+	if count >= maxCapturesPerGroup {
+		return nil, errTooManyBackups
+	}
 
-// Close releases all captures.
-func (s *Server) Close() {
-	s.mu.Lock()
-	numbers := make([]uint64, 0, len(s.captures))
-	for number := range s.captures {
-		numbers = append(numbers, number)
+	group := s.group(g)
+	if group == nil {
+		return nil, ErrNotLeader
 	}
-	s.mu.Unlock()
-	for _, number := range numbers {
-		s.release(number)
-	}
+	return group.Capture()
 }
 
 // servePage responds with the next messages. Each is encoded as
 //
-//	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
-//
-// A record precedes each message. An empty response marks the end.
-func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq, which selection) {
-	held.lock()
-	defer held.unlock()
-	if held.capture == nil || held.capture.streams != nil {
-		req.Fail(errCaptureGone)
-		return
-	}
-	held.capture.seek(q, seq, which)
-	out, bodyNumber := held.page[:0], uint64(0)
-	var lastAddress []byte
-	for len(out) < s.pageBytes && bodyNumber == 0 {
-		q, m, ok, err := held.capture.next()
+//	record | uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
+func (s *Server) servePage(req peer.Request, q pageQuery) {
+	s.withCapture(req, q.capture, func(held *heldCapture) error {
+		if held.capture.streams != nil {
+			return errCaptureGone
+		}
+
+		out, loan := held.page[:0], uint64(0)
+		var lastAddress []byte
+		err := held.capture.each(q.from, q.which, func(id mq.QueueID, m mq.Stored) (more bool) {
+			if len(out) > 0 && len(out)+len(m.Content) > s.pageBytes {
+				return false
+			}
+
+			x := held.capture.recordOf(id, m.Seq)
+			out = m.AppendHead(fields.AppendUint(x.append(out, &lastAddress), uint64(id)))
+			if len(m.Content) <= s.lendAbove {
+				out = fields.AppendBytes(append(out, peer.GotWhole), m.Content)
+				return len(out) < s.pageBytes
+			}
+
+			loan = s.lentBodies.Lend(req.From, m.Content)
+			body := peer.Body{Number: loan, Head: m.Content.Head(), BodyBytes: len(m.Content.Body())}
+			out = body.Append(append(out, peer.GotLent))
+			return false
+		})
 		if err != nil {
-			req.Fail(err)
-			return
+			return err
 		}
-		if !ok {
-			break
+
+		if !req.OK(pageCall, out) && loan != 0 {
+			s.lentBodies.Release(req.From, loan)
 		}
-		if len(out) > 0 && len(out)+len(m.Content) > s.pageBytes {
-			held.capture.unread()
-			break
+		held.page = out
+		if len(out) == 0 {
+			held.page = nil // the capture has been read to its end
 		}
-		x := held.capture.recordOf(q, m.Seq)
-		out = x.append(out, &lastAddress)
-		out = m.AppendHead(fields.AppendUint(out, uint64(q)))
-		if len(m.Content) <= s.lendAbove {
-			out = fields.AppendBytes(append(out, peer.GotWhole), m.Content)
-			continue
-		}
-		bodyNumber = s.lentBodies.Lend(req.From, m.Content)
-		b := peer.Body{Number: bodyNumber, Head: m.Content.Head(), BodyBytes: len(m.Content.Body())}
-		out = b.Append(append(out, peer.GotLent))
-	}
-	if !req.OK(out) && bodyNumber != 0 {
-		s.lentBodies.Release(req.From, bodyNumber)
-	}
-	held.page = out
-	if len(out) == 0 {
-		held.page = nil // the capture has been read to its end
-	}
+		return nil
+	})
 }

@@ -6,7 +6,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/peer/peertest"
-	"warren/internal/fields"
 	"warren/internal/simtime"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -25,17 +24,16 @@ func (l signalLane) Send(mq.NodeID, []byte) bool               { l.sent <- struc
 func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		s := NewServer(nil, nil, tuning.Limits{})
-		held := &heldCapture{busy: make(chan struct{}, 1), capture: &Capture{bodies: &segment.View{}}, idleTimer: time.AfterFunc(time.Hour, func() {})}
-		s.captures[7] = held
-		held.lock() // simulates a page read
+		held := &heldCapture{CaptureLock: peer.NewCaptureLock(), capture: &Capture{bodies: &segment.View{}}}
+		number := s.captures.Add(held)
+		held.Lock() // simulates a page read
 		l := signalLane{sent: make(chan struct{}, 1)}
-		request := fields.Read(fields.AppendUint([]byte{opRelease}, 7))
-		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &request)
+		s.serveRelease(peer.Request{Lane: l, From: "b"}, number)
 		time.Sleep(time.Second) // a read can wait for a full disk
 		if len(l.sent) > 0 {
 			t.Error("capture was released during a read")
 		}
-		held.unlock()
+		held.Unlock()
 		<-l.sent
 		if held.capture != nil {
 			t.Error("capture was not released")

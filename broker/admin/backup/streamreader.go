@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/stream"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/mq/chunk"
 )
@@ -42,13 +41,12 @@ func (r *Reader) EachPart(ctx context.Context, f func(mq.QueueID, stream.Part) e
 // have redirected messages.
 func (r *Reader) eachStream(ctx context.Context, c captureRef, redirected *[]mq.QueueID, f func(mq.QueueID, stream.Part) error) error {
 	for s := (streamReader{Reader: r, ref: c, yield: f}); ; s.id++ {
-		response, err := s.call(ctx, opStream, 0)
-		if err != nil || len(response) == 0 {
+		span, err := s.call(ctx, nextStreamCall, 0)
+		if err != nil || span == nil {
 			return err
 		}
-		p := fields.Read(response)
-		id, first, next := mq.QueueID(p.Uint()), p.Uint(), p.Uint()
-		if p.Err() != nil || id < s.id {
+		id := span.id
+		if id < s.id {
 			return peer.ErrFrame
 		}
 		s.id, s.step, s.lastChunk = id, 0, chunk.Header{}
@@ -60,7 +58,7 @@ func (r *Reader) eachStream(ctx context.Context, c captureRef, redirected *[]mq.
 		if i >= 0 {
 			*redirected = slices.Delete(*redirected, i, i+1)
 		}
-		if err := s.emitParts(ctx, first, next, i >= 0); err != nil {
+		if err := s.emitParts(ctx, span.first, span.next, i >= 0); err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
 		}
 	}
@@ -75,19 +73,8 @@ type streamReader struct {
 	yield     func(mq.QueueID, stream.Part) error
 }
 
-// call sends a request, and retries after a lost connection.
-func (s *streamReader) call(ctx context.Context, op byte, position int64) ([]byte, error) {
-	request := fields.AppendUint(fields.AppendUint([]byte{op}, s.ref.number), uint64(s.id))
-	request = fields.AppendUint(request, uint64(position))
-	for start := time.Now(); ; {
-		response, err := s.peers.Call(ctx, s.ref.node, peer.CallStreamBackup, request)
-		if err == nil {
-			return response, nil
-		}
-		if err = s.backOff(ctx, classifyError(err), start); err != nil {
-			return nil, err
-		}
-	}
+func (s *streamReader) call[R any](ctx context.Context, call remote.Call[streamQuery, R], position int64) (R, error) {
+	return s.ask(ctx, call, s.ref, streamQuery{capture: s.ref.Number, stream: s.id, position: position})
 }
 
 func (s *streamReader) emit(p stream.Part) error {
@@ -144,7 +131,7 @@ func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error
 	for position := int64(0); offset < end; { // position is that of unread within the stream's bytes
 		c, rest, err := chunk.Parse(unread)
 		if errors.Is(err, chunk.ErrShort) {
-			page, err := s.call(ctx, opChunks, position+int64(len(unread)))
+			page, err := s.call(ctx, chunksCall, position+int64(len(unread)))
 			if err != nil {
 				return err
 			}
@@ -158,8 +145,8 @@ func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error
 			}
 		}
 		if err != nil || !stream.CanFollow(offset, c.Header().First) {
-			_, _ = s.call(ctx, opVerify, position) // marks the replica, so that it is rebuilt
-			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.ref.node)
+			_, _ = s.call(ctx, verifyCall, position) // marks the replica, so that it is rebuilt
+			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.ref.Node)
 		}
 		if err := s.emit(stream.Part{Chunk: c}); err != nil {
 			return err
@@ -172,7 +159,7 @@ func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error
 // emitOffsets emits the stored offsets, and returns the publishing IDs, of which there are at most stream.NamesMax.
 func (s *streamReader) emitOffsets(ctx context.Context) (publishingIDs []stream.Names, _ error) {
 	for i := int64(0); ; i++ {
-		names, err := s.call(ctx, opNames, i)
+		names, err := s.call(ctx, namesCall, i)
 		if err != nil || len(names) == 0 {
 			return publishingIDs, err
 		}

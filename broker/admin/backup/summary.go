@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"time"
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
@@ -79,15 +78,10 @@ func (a *addressCache) parse(encoded []byte) (*address.Address, []mq.QueueID, er
 	return a.address, a.queues, a.err
 }
 
-// summarize encodes the summary, and returns the in-memory groups that have destinations of the handovers:
-//
-//	uvarint source ID, then for each queue: uvarint ID | 4 x bool | bytes receipts | bytes final address, and
-//	if that is not empty: varint time | uvarint n | n x uvarint seq
-//
-// If a queue has stamps, a 0 and the stamps precede its ID.
+// summarize encodes the summary, and returns the in-memory groups that have destinations of the handovers.
 func (c *Capture) summarize() (transient []mq.GroupID) {
-	b := fields.AppendUint(nil, c.sourceID)
-	for _, s := range c.summaries {
+	for i := range c.summaries {
+		s := &c.summaries[i]
 		state := c.queues[s.id]
 		for encoded := range state.handovers.Addresses() {
 			_, destinations, _ := c.addresses.parse(encoded) // the Reader reports an error
@@ -100,9 +94,10 @@ func (c *Capture) summarize() (transient []mq.GroupID) {
 		for _, n := range state.notes {
 			s.hasDeparting = s.hasDeparting || n.Buried
 		}
-		b = s.append(b)
 	}
-	c.summary, c.summaries, c.view = b, nil, nil
+
+	whole := summary{sourceID: c.sourceID, queues: c.summaries}
+	c.summary, c.summaries, c.view = fields.Encode(nil, whole.layout), nil, nil
 	return transient
 }
 
@@ -111,80 +106,95 @@ func isTransient(g mq.GroupID) bool {
 	return local
 }
 
-func (s *queueSummary) append(b []byte) []byte {
+// summary is what a Reader knows about a capture before it reads any message.
+type summary struct {
+	sourceID uint64
+	queues   []queueSummary
+}
+
+func (s *summary) layout(c *fields.Codec) {
+	c.Uint(&s.sourceID)
+	c.ToEnd(&s.queues, (*queueSummary).layout)
+}
+
+func (s *queueSummary) layout(c *fields.Codec) {
+	// A 0 in the place of the ID announces stamps.
+	first := s.id
 	if len(s.stamps) > 0 {
-		b = s.stamps.AppendTo(append(b, 0))
+		first = 0
 	}
-	b = fields.AppendUint(b, uint64(s.id))
-	for _, flag := range [...]bool{s.hasMessages, s.hasRecords, s.hasDeparting, s.closed} {
-		b = fields.AppendBool(b, flag)
+	c.Uint(&first)
+	if first == 0 {
+		s.stamps.Layout(c)
+		c.Uint(&s.id)
+	} else if c.IsDecoding() {
+		s.id = first
 	}
-	b = fields.AppendBytes(b, s.receipts)
-	if s.final.Address == nil {
-		return fields.AppendBytes(b, nil)
+
+	c.Bool(&s.hasMessages, &s.hasRecords, &s.hasDeparting, &s.closed)
+	c.Bytes(&s.receipts)
+	c.Field(&s.final.Address, appendFinalAddress, readFinalAddress)
+	if s.final.Address != nil {
+		c.Int(&s.final.AtMs)
+		c.Uints(&s.final.Held)
 	}
-	b = fields.AppendInt(fields.AppendBytes(b, s.final.Address.Append(nil, nil)), s.final.AtMs)
-	b = fields.AppendUint(b, uint64(len(s.final.Held)))
-	for _, seq := range s.final.Held {
-		b = fields.AppendUint(b, uint64(seq))
-	}
-	return b
 }
 
-func readQueueSummary(p *fields.Reader) queueSummary {
-	var stamps queue.Stamps
-	id := p.Uint()
-	if id == 0 {
-		stamps, id = queue.ReadStamps(p), p.Uint()
+func appendFinalAddress(dst []byte, a *address.Address) []byte {
+	if a == nil {
+		return fields.AppendBytes(dst, nil)
 	}
-	s := queueSummary{id: mq.QueueID(id), stamps: stamps, hasMessages: p.Bool(), hasRecords: p.Bool(), hasDeparting: p.Bool(), closed: p.Bool(), receipts: p.Bytes()}
-	if encoded := p.Bytes(); len(encoded) > 0 {
-		var err error
-		if s.final.Address, _, err = address.Parse(encoded); err != nil {
-			p.Fail()
-		}
-		s.final.AtMs = p.Int()
-		for range p.Count() {
-			s.final.Held = append(s.final.Held, mq.Seq(p.Uint()))
-		}
-	}
-	return s
+	return fields.AppendBytes(dst, a.Append(nil, nil))
 }
 
-// serveSummary responds with the summary's bytes from an offset on. An empty response marks the end. The
-// first request prepares the capture, which the Reader postpones until it has released the holds.
-func (s *Server) serveSummary(req peer.Request, held *heldCapture, offset uint64) {
-	held.lock()
-	defer held.unlock()
-	c := held.capture
-	if c == nil {
-		req.Fail(errCaptureGone)
-		return
+func readFinalAddress(p *fields.Reader) *address.Address {
+	encoded := p.Bytes()
+	if len(encoded) == 0 {
+		return nil
 	}
-	if !held.prepared {
-		if err := c.prepare(); err != nil {
-			req.Fail(err)
-			return
+
+	a, _, err := address.Parse(encoded)
+	if err != nil {
+		p.Fail()
+	}
+	return a
+}
+
+// serveSummary responds with the summary's bytes from an offset on. The first request prepares the capture, which the
+// Reader postpones until it has released the holds.
+func (s *Server) serveSummary(req peer.Request, q summaryQuery) {
+	s.withCapture(req, q.capture, func(held *heldCapture) error {
+		c := held.capture
+		if !held.prepared {
+			if err := c.prepare(); err != nil {
+				return err
+			}
+			held.prepared = true
 		}
-		held.prepared = true
-	}
-	rest := c.summary[min(offset, uint64(len(c.summary))):]
-	req.OK(rest[:min(len(rest), s.pageBytes)])
+
+		rest := c.summary[min(q.offset, uint64(len(c.summary))):]
+		req.OK(summaryCall, rest[:min(len(rest), s.pageBytes)])
+		return nil
+	})
 }
 
 // fetchSummary prepares a capture, and returns its summary.
-func (r *Reader) fetchSummary(ctx context.Context, c captureRef) (summary []byte, _ error) {
-	for lastProgress := time.Now(); ; {
-		request := fields.AppendUint(fields.AppendUint([]byte{opSummary}, c.number), uint64(len(summary)))
-		b, err := r.peers.Call(ctx, c.node, peer.CallBackup, request)
-		if err == nil && len(b) == 0 {
-			return summary, nil
-		}
-		if err == nil {
-			summary, lastProgress = append(summary, b...), time.Now()
-		}
-		if err = r.backOff(ctx, classifyError(err), lastProgress); err != nil {
+func (r *Reader) fetchSummary(ctx context.Context, c captureRef) (*summary, error) {
+	var encoded []byte
+	for {
+		piece, err := r.ask(ctx, summaryCall, c, summaryQuery{capture: c.Number, offset: uint64(len(encoded))})
+		if err != nil {
 			return nil, r.peers.ClientError(ctx, c.group, err)
 		}
+		if len(piece) == 0 {
+			break
+		}
+		encoded = append(encoded, piece...)
 	}
+
+	s := &summary{}
+	if fields.Decode(encoded, s.layout) != nil {
+		return nil, peer.ErrFrame
+	}
+	return s, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -79,10 +78,10 @@ func (t *relocationAttempt) awaitStored() error {
 
 // sendUndelivered tells the new group's leader which messages no client has received.
 func (t *relocationAttempt) sendUndelivered() {
-	request := t.shard.Undelivered(t.queue, t.attempt)
+	list := t.shard.Undelivered(t.queue, t.attempt)
 	leader, known := t.relocator.peers.Leader(t.to)
-	if request != nil && known {
-		peer.Notify(t.relocator.peers, leader.Node, peer.CallUndelivered, t.to, request)
+	if len(list.Ranges) > 0 && known {
+		t.relocator.peers.NotifyQueue(leader.Node, t.to, t.queue, peer.CallUndelivered, list)
 	}
 }
 
@@ -139,15 +138,13 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	}
 	ctx, cancel := context.WithTimeout(t.relocator.ctx, timeout)
 	defer cancel()
-	request := queue.AppendStep(fields.AppendUint(nil, uint64(t.queue)), s, t.queue, t.attempt, payload)
-	response, err := t.relocator.peers.CallLeader(ctx, peer.CallStep, t.to, request)
-	if err != nil {
-		return err
-	}
-	if p := fields.Read(response); !p.Bool() {
+
+	route := t.relocator.peers.ToQueue(t.queue, peer.In(t.to), nil)
+	hadEffect, err := peer.CallStep.Send(ctx, route, queue.AppendStep(nil, s, t.queue, t.attempt, payload))
+	if err == nil && !hadEffect {
 		return errSuperseded
 	}
-	return nil
+	return err
 }
 
 // holdOnAllNodes makes all nodes hold back the queue's traffic. A node that does not respond may have traffic in
@@ -157,7 +154,7 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 func (t *relocationAttempt) holdOnAllNodes() error {
 	ctx, cancel := context.WithTimeout(t.relocator.ctx, peer.HoldWait)
 	defer cancel()
-	request := fields.AppendUint(fields.AppendUint(nil, uint64(t.queue)), t.attempt)
+	request := peer.Hold{Queue: t.queue, Attempt: t.attempt}
 	v := t.relocator.host.View()
 	nodes := v.Nodes()
 	_, transient := t.from.Local()
@@ -168,7 +165,7 @@ func (t *relocationAttempt) holdOnAllNodes() error {
 			continue
 		}
 		wg.Go(func() {
-			if _, err := t.relocator.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
+			if _, err := peer.CallHold.Send(ctx, t.relocator.peers.ToNode(n.ID), request); err != nil {
 				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue, and a move needs all nodes: %w", n.Name, err)
 			}
 		})

@@ -12,7 +12,6 @@ import (
 	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -45,7 +44,7 @@ type Shard interface {
 	Unpause(id mq.QueueID)
 	// Leave closes a paused queue in this group, and returns its state apart from the messages.
 	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error)
-	Undelivered(id mq.QueueID, attempt uint64) (request []byte)
+	Undelivered(id mq.QueueID, attempt uint64) peer.Undelivered
 }
 
 // Host is the interface to the Relocator's node.
@@ -91,16 +90,13 @@ func (r *Relocator) Close() {
 	r.wg.Wait()
 }
 
-// Serve handles a peer.CallRelocate, and responds when the relocation has ended. The request may be repeated
-// meanwhile.
-func (r *Relocator) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
-	id, to := mq.QueueID(p.Uint()), mq.GroupID(p.Uint())
+// Register adds the handler of peer.CallRelocate.
+func (r *Relocator) Register(t *peer.Handlers) { t.Add(peer.CallRelocate, r.serve) }
+
+func (r *Relocator) serve(req peer.Request, request peer.Relocate) {
+	id, g, to := request.Queue, req.Group, request.To
 	shard := r.host.Leads(g)
-	switch {
-	case p.Err() != nil:
-		req.Fail(peer.ErrFrame)
-		return
-	case shard == nil:
+	if shard == nil {
 		req.NotLeader()
 		return
 	}
@@ -163,7 +159,7 @@ func (r *Relocator) run(id mq.QueueID, from mq.GroupID, move *relocation, s Shar
 	for _, req := range move.requests {
 		switch {
 		case err == nil:
-			req.OK(nil)
+			req.Done()
 		case errors.Is(err, errMoved):
 			req.TryAgain() // the requester looks the group up again
 		default:

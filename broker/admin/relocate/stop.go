@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -137,9 +136,9 @@ func (f *finalEvacuation) source(ctx context.Context, m evacuation) Shard {
 // purge removes the ready messages of a queue. The request names this node's group, so it cannot reach a queue
 // that has moved.
 func (e Evacuator) purge(ctx context.Context, q *meta.Queue, reason error) error {
-	response, err := e.Relocator.peers.CallLeader(ctx, peer.CallPurge, q.Group, fields.AppendUint(nil, uint64(q.ID)))
-	if p := fields.Read(response); err == nil {
-		e.Relocator.slog.Warn("purged a transient queue to move it to another node", "vhost", q.VHost, "queue", q.Name, "messages", p.Uint(), "reason", reason)
+	count, err := peer.CallPurge.Send(ctx, e.Relocator.peers.ToQueue(q.ID, peer.In(q.Group), nil), nil)
+	if err == nil {
+		e.Relocator.slog.Warn("purged a transient queue to move it to another node", "vhost", q.VHost, "queue", q.Name, "messages", count, "reason", reason)
 	}
 	return err
 }

@@ -2,12 +2,12 @@ package trash
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -168,16 +168,13 @@ func groupsOf(v *meta.View, id mq.TrashID) (groups []mq.GroupID) {
 func (s *Service) listGroup(ctx context.Context, g mq.GroupID, id mq.TrashID) (sets []Set, _ error) {
 	for from := mq.QueueID(0); ; {
 		pageCtx, cancel := context.WithTimeout(ctx, groupTimeout)
-		p, err := s.call(pageCtx, from, g, Request{Action: List, Selection: Selection{Entry: id}})
+		request := Request{Index: s.o.Meta.View().Index(), Selection: Selection{Entry: id}}
+		page, err := CallList.Send(pageCtx, s.o.Peers.ToQueue(from, peer.In(g), nil), request)
 		cancel()
 		if err != nil {
 			return nil, err
 		}
 
-		page := readPage(&p)
-		if err := p.Err(); err != nil {
-			return nil, fmt.Errorf("sets of group %d: %w", uint64(g), err)
-		}
 		sets, from = append(sets, page.Sets...), page.Next
 		if from == 0 {
 			return sets, nil

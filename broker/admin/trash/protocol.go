@@ -3,17 +3,40 @@ package trash
 import (
 	"math"
 
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
-// This file defines the bodies of peer.CallTrash, which follow the ID of a queue.
+// CallList is the call of the action List, and ReportCalls has those of the others. Their route names a queue.
+var (
+	CallList    = newCall(List, (*Page).layout)
+	ReportCalls = map[Action]remote.Call[Request, Report]{
+		Observe: newCall(Observe, (*Report).layout),
+		Inspect: newCall(Inspect, (*Report).layout),
+		Recall:  newCall(Recall, (*Report).layout),
+		Erase:   newCall(Erase, (*Report).layout),
+		Take:    newCall(Take, (*Report).layout),
+	}
+)
+
+func newCall[Response any](action Action, response fields.Layout[Response]) remote.Call[Request, Response] {
+	request := func(r *Request, c *fields.Codec) {
+		r.Action = action // r is the call's own copy
+		r.layout(c)
+	}
+	return remote.New(peer.KindTrash.Variant(byte(action)), request, response)
+}
+
+// Respond responds to any of the ReportCalls.
+func Respond(a peer.Request, r *Report) { a.OK(ReportCalls[Observe], *r) }
 
 // Action is what a Request asks of a group's leader.
 type Action uint8
 
-// The response to List is a Page. That to all others is a Report.
+// The values of Action.
 const (
 	List    Action = iota // the sets from the queue on that Selection.Entry needs, or all if that is 0
 	Observe               // only reports
@@ -61,62 +84,35 @@ type Taking struct {
 	Seqs   []mq.Seq
 }
 
-func (t *Taking) appendTo(b []byte) []byte {
-	b = fields.AppendBool(fields.AppendString(b, t.Author), t.Reason == mq.Discarded)
-	b = fields.AppendUint(b, uint64(len(t.Seqs)))
-	for _, seq := range t.Seqs {
-		b = fields.AppendUint(b, uint64(seq))
-	}
-	return b
-}
+func (t *Taking) layout(c *fields.Codec) {
+	discards := t.Reason == mq.Discarded
+	c.Text(&t.Author)
+	c.Bool(&discards)
+	c.Uints(&t.Seqs)
 
-func readTaking(p *fields.Reader) Taking {
-	t := Taking{Author: p.Text(), Reason: mq.Acknowledged}
-	if p.Bool() {
+	t.Reason = mq.Acknowledged
+	if discards {
 		t.Reason = mq.Discarded
 	}
-	for range p.Count() {
-		t.Seqs = append(t.Seqs, mq.Seq(p.Uint()))
-	}
-	return t
 }
 
-func (r *Request) appendTo(b []byte) []byte {
-	b = fields.AppendUint(fields.AppendUint(b, uint64(r.Action)), r.Index)
-	b = fields.AppendBool(fields.AppendUint(b, uint64(r.Selection.Entry)), r.Selection.IsAcked)
-	b = appendPeriod(b, r.Selection.Period)
-	b = fields.AppendInt(fields.AppendBool(b, r.ChecksTTL), r.QueueTTLMs)
-	b = fields.AppendInt(fields.AppendInt(b, r.StreamMaxBytes), r.StreamMaxAgeMs)
-	b = fields.AppendString(fields.AppendString(fields.AppendUint(b, r.Recall), r.VHost), r.Name)
-	b = fields.AppendBool(fields.AppendUint(b, uint64(r.Into)), r.SparesUndo)
+func (r *Request) layout(c *fields.Codec) {
+	c.Uint(&r.Index)
+	c.Uint(&r.Selection.Entry)
+	c.Bool(&r.Selection.IsAcked)
+	r.Selection.Period.Layout(c)
+
+	c.Bool(&r.ChecksTTL)
+	c.Int(&r.QueueTTLMs, &r.StreamMaxBytes, &r.StreamMaxAgeMs)
+
+	c.Uint(&r.Recall)
+	c.Text(&r.VHost, &r.Name)
+	c.Uint(&r.Into)
+
+	c.Bool(&r.SparesUndo)
 	if r.Action == Take {
-		b = r.Taking.appendTo(b)
+		r.Taking.layout(c)
 	}
-	return b
-}
-
-// ReadRequest decodes a Request.
-func ReadRequest(p *fields.Reader) Request {
-	r := Request{
-		Action:     Action(p.UpTo(uint64(Take))),
-		Index:      p.Uint(),
-		Selection:  Selection{Entry: mq.TrashID(p.Uint()), IsAcked: p.Bool(), Period: readPeriod(p)},
-		ChecksTTL:  p.Bool(),
-		QueueTTLMs: p.Int(),
-
-		StreamMaxBytes: p.Int(),
-		StreamMaxAgeMs: p.Int(),
-
-		Recall:     p.Uint(),
-		VHost:      p.Text(),
-		Name:       p.Text(),
-		Into:       mq.QueueID(p.Uint()),
-		SparesUndo: p.Bool(),
-	}
-	if r.Action == Take {
-		r.Taking = readTaking(p)
-	}
-	return r
 }
 
 // PendingEntry is the Entry of an empty Set that stands for the sets which a deleted queue may still get.
@@ -127,6 +123,11 @@ type Size struct {
 	Messages    uint64
 	BodyBytes   int64
 	StoredBytes int64 // with their properties
+}
+
+func (s *Size) layout(c *fields.Codec) {
+	c.Uint(&s.Messages)
+	c.Int(&s.BodyBytes, &s.StoredBytes)
 }
 
 func (s *Size) add(other Size) {
@@ -147,46 +148,28 @@ type Set struct {
 	JoinedInto mq.QueueID
 }
 
+func (s *Set) layout(c *fields.Codec) {
+	c.Uint(&s.Queue)
+	c.Uint(&s.Group)
+	s.Trashing.Layout(c)
+	c.Int(&s.AtMs)
+	s.Size.layout(c)
+	c.Bool(&s.IsUndoing)
+	c.Uint(&s.JoinedInto)
+	if s.Cause.Recurs() {
+		c.Int(&s.SinceMs)
+	}
+}
+
 // Page is a part of a group's sets.
 type Page struct {
 	Sets []Set
 	Next mq.QueueID // the queue with which the next page begins, or 0 after the last
 }
 
-// AppendTo encodes the page.
-func (page *Page) AppendTo(b []byte) []byte {
-	b = fields.AppendUint(b, uint64(page.Next))
-	for i := range page.Sets {
-		s := &page.Sets[i]
-		b = s.Trashing.AppendTo(fields.AppendUint(fields.AppendUint(b, uint64(s.Queue)), uint64(s.Group)))
-		b = fields.AppendBool(appendSize(fields.AppendInt(b, s.AtMs), s.Size), s.IsUndoing)
-		b = fields.AppendUint(b, uint64(s.JoinedInto))
-		if s.Cause.Recurs() {
-			b = fields.AppendInt(b, s.SinceMs)
-		}
-	}
-	return b
-}
-
-func readPage(p *fields.Reader) Page {
-	page := Page{Next: mq.QueueID(p.Uint())}
-	for p.More() {
-		set := Set{
-			Queue:     mq.QueueID(p.Uint()),
-			Group:     mq.GroupID(p.Uint()),
-			Trashing:  queue.ReadTrashing(p),
-			AtMs:      p.Int(),
-			Size:      readSize(p),
-			IsUndoing: p.Bool(),
-
-			JoinedInto: mq.QueueID(p.Uint()),
-		}
-		if set.Cause.Recurs() {
-			set.SinceMs = p.Int()
-		}
-		page.Sets = append(page.Sets, set)
-	}
-	return page
+func (page *Page) layout(c *fields.Codec) {
+	c.Uint(&page.Next)
+	c.ToEnd(&page.Sets, (*Set).layout)
 }
 
 // TTLEffect is what a TTL would do to kept messages that return.
@@ -230,46 +213,15 @@ type StreamReport struct {
 	LaterEntry   mq.TrashID // they could return to their offsets after the undo of later entries, beginning with this
 }
 
-func (r *StreamReport) appendTo(b []byte) []byte {
-	b = fields.AppendBool(fields.AppendInt(b, r.Bytes), r.KeepsOffsets)
-	return fields.AppendUint(fields.AppendUint(b, r.Excess), uint64(r.LaterEntry))
-}
+func (r *Report) layout(c *fields.Codec) {
+	c.Uint(&r.Ready, &r.ReadyBytes, &r.Recall.ID, &r.Recall.Total, &r.Recall.Sent)
+	c.Bool(&r.Recall.IsRunning)
+	r.Selected.layout(c)
+	r.Period.Layout(c)
+	c.Byte(&r.TTL)
 
-func readStreamReport(p *fields.Reader) StreamReport {
-	return StreamReport{Bytes: p.Int(), KeepsOffsets: p.Bool(), Excess: p.Uint(), LaterEntry: mq.TrashID(p.Uint())}
+	c.Int(&r.Stream.Bytes)
+	c.Bool(&r.Stream.KeepsOffsets)
+	c.Uint(&r.Stream.Excess)
+	c.Uint(&r.Stream.LaterEntry)
 }
-
-// AppendTo encodes the report.
-func (r *Report) AppendTo(b []byte) []byte {
-	for _, n := range [...]uint64{r.Ready, r.ReadyBytes, r.Recall.ID, r.Recall.Total, r.Recall.Sent} {
-		b = fields.AppendUint(b, n)
-	}
-	b = appendSize(fields.AppendBool(b, r.Recall.IsRunning), r.Selected)
-	return r.Stream.appendTo(append(appendPeriod(b, r.Period), byte(r.TTL)))
-}
-
-func readReport(p *fields.Reader) Report {
-	return Report{
-		Ready:      p.Uint(),
-		ReadyBytes: p.Uint(),
-		Recall:     Progress{ID: p.Uint(), Total: p.Uint(), Sent: p.Uint(), IsRunning: p.Bool()},
-		Selected:   readSize(p),
-		Period:     readPeriod(p),
-		TTL:        TTLEffect(p.Byte()),
-		Stream:     readStreamReport(p),
-	}
-}
-
-func appendSize(b []byte, s Size) []byte {
-	return fields.AppendInt(fields.AppendInt(fields.AppendUint(b, s.Messages), s.BodyBytes), s.StoredBytes)
-}
-
-func readSize(p *fields.Reader) Size {
-	return Size{Messages: p.Uint(), BodyBytes: p.Int(), StoredBytes: p.Int()}
-}
-
-func appendPeriod(b []byte, p queue.Period) []byte {
-	return fields.AppendInt(fields.AppendInt(b, p.FromMs), p.ToMs)
-}
-
-func readPeriod(p *fields.Reader) queue.Period { return queue.Period{FromMs: p.Int(), ToMs: p.Int()} }

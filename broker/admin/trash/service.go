@@ -13,7 +13,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/topology"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -78,16 +77,10 @@ func (s *Service) current(ctx context.Context) (*meta.View, error) {
 	return c.View(), nil
 }
 
-// call sends a request about a queue to its leader. group is where the queue is if it has been deleted.
-func (s *Service) call(ctx context.Context, id mq.QueueID, group mq.GroupID, r Request) (fields.Reader, error) {
-	r.Index = s.o.Meta.View().Index()
-	body := r.appendTo(fields.AppendUint(nil, uint64(id)))
-
+// ask sends a request about a queue to its leader. group is where the queue is if it has been deleted.
+func (s *Service) ask(ctx context.Context, id mq.QueueID, group mq.GroupID, r Request) (Report, error) {
 	locate := func() mq.GroupID {
 		v := s.o.Meta.View()
-		if r.Action == List {
-			return group
-		}
 		if q := v.QueueByID(id); q != nil {
 			return q.Group
 		}
@@ -96,19 +89,9 @@ func (s *Service) call(ctx context.Context, id mq.QueueID, group mq.GroupID, r R
 		}
 		return group
 	}
-	response, err := s.o.Peers.CallLeaderOf(ctx, peer.CallTrash, locate, func(mq.IncarnationID) []byte { return body }, nil)
-	return fields.Read(response), err
-}
 
-// ask is call for the actions that return a Report.
-func (s *Service) ask(ctx context.Context, id mq.QueueID, group mq.GroupID, r Request) (Report, error) {
-	p, err := s.call(ctx, id, group, r)
-	if err != nil {
-		return Report{}, err
-	}
-
-	report := readReport(&p)
-	return report, p.Done()
+	r.Index = s.o.Meta.View().Index()
+	return ReportCalls[r.Action].Send(ctx, s.o.Peers.ToQueue(id, locate, nil), r)
 }
 
 // forEach calls f for the indexes below n, some at a time, and returns the error of the lowest that fails.

@@ -76,7 +76,7 @@ func TestFailedMoveLeavesQueueUnchanged(t *testing.T) {
 		s.PublishAll(t, "", "q", "a")
 
 		h.Mu.Lock()
-		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.CallHold) }
+		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.KindHold) }
 		h.Mu.Unlock()
 		err := h.Nodes[0].ChangeQueue(t, mq.QueueChange{Durable: true, Set: brokertest.Args(ttl, int32(1))})
 		brokertest.WantCode(t, err, mq.InternalError, "cannot make the queue durable")

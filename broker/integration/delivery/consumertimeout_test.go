@@ -10,7 +10,6 @@ import (
 	"warren/broker/brokertest"
 	"warren/broker/peer"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -186,11 +185,10 @@ func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 		from *brokertest.Node
 		term uint64
 	}{{h.Nodes[0], term - 1}, {h.Nodes[1], term}} {
-		f := fields.AppendUint([]byte{peer.FrameRecall}, 1)
-		f = fields.AppendUint(fields.AppendUint(f, c.term), 1)
-		h.Nodes[1].Frame(c.from.ID, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{1}}.Append(f))
+		notice := peer.TimedOut{Term: c.term, Held: []peer.Unacked{{Queue: q, Consumer: id, Seqs: []mq.Seq{1}}}}
+		h.Nodes[1].Frame(c.from.ID, peer.NewFrame(peer.FrameTimedOut, 1, notice.Layout))
 	}
-	h.Nodes[1].Frame(h.Nodes[0].ID, []byte{peer.FrameRecall, 1, 1, 200}) // malformed
+	h.Nodes[1].Frame(h.Nodes[0].ID, []byte{peer.FrameTimedOut, 1, 1, 200}) // malformed
 	if got := in.recalled(); len(got) != 0 {
 		t.Errorf("recalled = %v, want none", got)
 	}
@@ -246,10 +244,10 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		recall := make(chan brokertest.Frame, 1)
 		h.Mu.Lock()
 		h.DropFrame = func(from, _ mq.NodeID, f []byte) bool {
-			if f[0] == peer.FrameRecall {
+			if f[0] == peer.FrameTimedOut {
 				recall <- brokertest.Frame{From: from, Frame: slices.Clone(f)}
 			}
-			return f[0] == peer.FrameRecall
+			return f[0] == peer.FrameTimedOut
 		}
 		h.Mu.Unlock()
 		lateRecall := <-recall

@@ -51,7 +51,7 @@ func holdGet(n *brokertest.Node, begin func()) (send func()) {
 	h, held := n.Cluster, make(chan func(), 1)
 	h.Mu.Lock()
 	h.HoldFrame = func(from, to mq.NodeID, frame []byte) bool {
-		if p := fields.Read(frame); from != n.ID || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallGet {
+		if p := fields.Read(frame); from != n.ID || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallGet.Number() {
 			return false
 		}
 		h.HoldFrame = nil

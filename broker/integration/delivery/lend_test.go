@@ -66,7 +66,7 @@ func isFetch(frame []byte) bool {
 	p := fields.Read(frame)
 	kind := p.Byte()
 	p.Uint()
-	return kind == peer.FrameCall && p.Byte() == peer.CallFetch
+	return kind == peer.FrameCall && p.Byte() == peer.CallFetch.Number()
 }
 
 // consumeStalled starts a consumer on this node, whose fetches from the leader are held until unblock is

@@ -241,7 +241,7 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	held := make(chan []byte, 1)
 	h.Mu.Lock()
 	h.HoldFrame = func(from, _ mq.NodeID, f []byte) bool {
-		if from != home.ID || !brokertest.IsCall(f, peer.CallAttach) {
+		if from != home.ID || !brokertest.IsCall(f, peer.KindAttach) {
 			return false
 		}
 		held <- f
@@ -426,7 +426,7 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 		oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
 		h.Disconnect(h.Nodes[0], h.Nodes[2])
 		_ = oldConsumer.Close() // times out, and continues in the background
-		delayedCall := h.DelayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+		delayedCall := h.DelayCall(peer.KindDetach, func(*fields.Reader) bool { return true })
 		h.Reconnect(h.Nodes[0], h.Nodes[2])
 		detach := <-delayedCall
 		if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
@@ -455,7 +455,7 @@ func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 			oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
 			h.Disconnect(h.Nodes[0], h.Nodes[2])
 			_ = oldConsumer.Close() // times out, and continues in the background
-			delayedCall := h.DelayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+			delayedCall := h.DelayCall(peer.KindDetach, func(*fields.Reader) bool { return true })
 			h.Reconnect(h.Nodes[0], h.Nodes[2])
 			<-delayedCall // the request is lost, and resent
 			if failover {

@@ -53,7 +53,7 @@ func TestUndeliveredListOfAnEarlierTermIsIgnored(t *testing.T) {
 		h.Mu.Lock()
 		h.DropFrame = func(_, _ mq.NodeID, f []byte) bool {
 			p := fields.Read(f)
-			return p.Byte() == peer.FrameCall && p.Uint() == 0 && p.Byte() == peer.CallResigned
+			return p.Byte() == peer.FrameCall && p.Uint() == 0 && p.Byte() == peer.CallResigned.Number()
 		}
 		h.Mu.Unlock()
 		h.SetLeader(1, h.Nodes[2])

@@ -115,7 +115,7 @@ func TestOlderNodeKeepsWindowOpen(t *testing.T) {
 		defer exhaustDeliveries(h.Nodes[1])()
 		h.Mu.Lock()
 		h.AlterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
-			if kind := len(frame) - 2; frame[0] == peer.FrameCall && frame[kind] == peer.CallWindow && frame[kind+1] == 0 {
+			if kind := len(frame) - 2; frame[0] == peer.FrameCall && frame[kind] == peer.CallWindow.Number() && frame[kind+1] == 0 {
 				frame[kind] = 0xff // a request kind that no build knows
 			}
 			return frame

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"warren/broker/brokertest"
-	"warren/broker/session/queueclient"
+	"warren/broker/peer"
 	"warren/broker/shard/handover"
 	"warren/broker/topology/arguments"
 	"warren/internal/testwait"
@@ -21,7 +21,7 @@ import (
 	"warren/mq/format"
 )
 
-func listDelayed(t *testing.T, h *brokertest.Cluster) []queueclient.Delayed {
+func listDelayed(t *testing.T, h *brokertest.Cluster) []peer.Delayed {
 	t.Helper()
 	d, err := h.Nodes[2].Delayed(t.Context(), "/", "later", 1)
 	if err != nil {
@@ -190,7 +190,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 		if err != nil || len(next) != 1000 {
 			t.Fatalf("listed %d messages, err = %v, want 1000", len(next), err)
 		}
-		if !slices.IsSortedFunc(next, func(a, b queueclient.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
+		if !slices.IsSortedFunc(next, func(a, b peer.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
 			t.Fatal("not sorted by due time")
 		}
 		for _, want := range []bool{true, false} {

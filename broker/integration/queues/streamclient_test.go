@@ -57,7 +57,7 @@ func TestCursorReadsLargeChunksFromAnyReplica(t *testing.T) {
 		catchUp()
 		h.AppendMessages(1005, 1, 10)
 		h.Mu.Lock()
-		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.CallStreamRead) }
+		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.KindStreamRead) }
 		h.Mu.Unlock()
 		began := time.Now()
 		wantOffsets(t, remoteCursor, 1005, 1006)

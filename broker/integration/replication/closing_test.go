@@ -50,7 +50,7 @@ func TestNextLeaderCompletesDeletion(t *testing.T) {
 				s := h.Nodes[1].Connect(t)
 				d.Name, d.Durable = "q", true
 				h.SetLeader(1, h.Nodes[2])
-				delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
+				delayedCall := h.DelayCall(peer.KindPropose, isQueueDeleteRequest)
 				s.MustDeclare(t, d)
 				oldID := s.Node.View().Queue("/", "q").ID
 				switch name {
@@ -106,7 +106,7 @@ func TestOutcomeOfPublishToClosedQueue(t *testing.T) {
 		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "otherGroup", Durable: true})
 		s.MustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "sameGroup", Exchange: "amq.fanout"},
 			mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "#"}, mq.QueueBind{Queue: "otherGroup", Exchange: "amq.topic", RoutingKey: "#"})
-		delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
+		delayedCall := h.DelayCall(peer.KindPropose, isQueueDeleteRequest)
 		deleted := brokertest.DeleteAsync(t, h.Nodes[2].Connect(t), mq.QueueDelete{Name: "q", IfEmpty: true})
 		deliverDeleteRequest := <-delayedCall
 		for _, c := range []struct {
@@ -181,7 +181,7 @@ func TestLargeMandatoryMessageForClosedQueueIsReturned(t *testing.T) {
 	brokertest.WithLimits(t, tuning.Limits{PartBytes: 128}, func(t *testing.T, h *brokertest.Cluster) {
 		s, r, body := h.Nodes[1].Connect(t), newReturns(), strings.Repeat("x", 1000)
 		s.MustDeclare(t, brokertest.DurableQueue)
-		delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
+		delayedCall := h.DelayCall(peer.KindPropose, isQueueDeleteRequest)
 		brokertest.DeleteAsync(t, h.Nodes[2].Connect(t), mq.QueueDelete{Name: "q", IfEmpty: true})
 		defer (<-delayedCall)()
 		p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...), ExpirationMs: -1, Mandatory: true, Confirm: r, Tag: 1}

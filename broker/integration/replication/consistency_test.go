@@ -17,6 +17,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -194,24 +195,24 @@ func TestDivergedMetadataDetected(t *testing.T) {
 func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	h := brokertest.NewCluster(t, 2, 1)
 	commitUntil(t, h, 1, 1000, 5)
-	call := func(kind byte, body []byte) ([]byte, error) {
-		return h.Nodes[0].Parts().Peers.Call(t.Context(), h.Nodes[1].ID, kind, body)
+	call := func(kind remote.Kind, body []byte) ([]byte, error) {
+		return remote.New(kind, fields.Raw, fields.Raw).Send(t.Context(), h.Nodes[0].Parts().Peers.ToNode(h.Nodes[1].ID), body)
 	}
 	digestRequest := func(version uint64) []byte {
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1), 1), version), 0)
 	}
-	if r, err := call(peer.CallDigests, digestRequest(queue.DigestVersion)); err != nil || len(r) == 0 {
+	if r, err := call(peer.KindDigests, digestRequest(queue.DigestVersion)); err != nil || len(r) == 0 {
 		t.Errorf("request with the same digest version = %v, %v, want digests", r, err)
 	}
-	if r, err := call(peer.CallDigests, digestRequest(queue.DigestVersion+1)); err != nil || len(r) != 0 {
+	if r, err := call(peer.KindDigests, digestRequest(queue.DigestVersion+1)); err != nil || len(r) != 0 {
 		t.Errorf("request with another digest version = %v, %v, want no digests", r, err)
 	}
-	if _, err := call(peer.CallDigests, []byte{9}); err == nil {
+	if _, err := call(peer.KindDigests, []byte{9}); err == nil {
 		t.Error("a malformed request succeeded")
 	}
 	// An unknown request kind fails, from the leader and from a follower.
 	for _, from := range h.Nodes {
-		if r, err := from.Parts().Peers.Call(t.Context(), h.Nodes[0].ID, 250, digestRequest(1)); err == nil {
+		if r, err := remote.New(250, fields.Raw, fields.Raw).Send(t.Context(), from.Parts().Peers.ToNode(h.Nodes[0].ID), digestRequest(1)); err == nil {
 			t.Errorf("an unknown request returned %v", r)
 		}
 	}

@@ -45,7 +45,7 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 		s, oldConsumer, d := h.Nodes[1].Connect(t), h.Nodes[2].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.MustDeclare(t, d)
 		oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
-		delayedCall := h.DelayCall(peer.CallDetach, anyCall)
+		delayedCall := h.DelayCall(peer.KindDetach, anyCall)
 		go func() { _ = oldConsumer.Close() }()
 		<-delayedCall // the request is lost, and resent to the next leader
 		s.MustDeclare(t, d)

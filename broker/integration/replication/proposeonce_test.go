@@ -116,7 +116,7 @@ func TestRetriedChangeReturnsOriginalResult(t *testing.T) {
 
 func TestLostChangeRequestResent(t *testing.T) {
 	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-		delayedCall, result := h.DelayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		delayedCall, result := h.DelayCall(peer.KindPropose, anyCall), make(chan error, 1)
 		go func() { result <- administerFunc(t, meta.VHostPut{Name: "v"})(h.Nodes[2]) }()
 		<-delayedCall
 		h.Crash(h.Nodes[0])
@@ -130,7 +130,7 @@ func TestLostChangeRequestResent(t *testing.T) {
 func TestChangeNotResentAfterSnapshot(t *testing.T) {
 	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.MustPropose(t, meta.VHostPut{Name: "v"})
-		delayedCall, result := h.DelayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		delayedCall, result := h.DelayCall(peer.KindPropose, anyCall), make(chan error, 1)
 		go func() { result <- administerFunc(t, meta.VHostDelete{Name: "v"})(h.Nodes[2]) }()
 		<-delayedCall
 		h.Lag(mq.MetadataGroup, h.Nodes[2])

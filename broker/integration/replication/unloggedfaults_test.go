@@ -18,7 +18,7 @@ import (
 func TestReservationThatFollowsItsReleaseEnds(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewSplitCluster(t, 3)
-		s, delayed := h.Nodes[1].Connect(t), h.DelayCall(peer.CallPropose, anyCall)
+		s, delayed := h.Nodes[1].Connect(t), h.DelayCall(peer.KindPropose, anyCall)
 		_, _ = s.Change(t.Context(), mq.QueueDeclare{Exclusive: true}) // times out with its Reserve
 		awaitRelease()
 		(<-delayed)()
@@ -83,7 +83,7 @@ func TestEditThatLeaderMissesIsReportedOnce(t *testing.T) {
 // The request of a client that has left may still be committed.
 func TestAbandonedConditionalDeletionSeesLaterBinding(t *testing.T) {
 	testSubscriber(t, func(t *testing.T, s subscriber) {
-		other, delayed := s.h.Nodes[2].Connect(t), s.h.DelayCall(peer.CallPropose, anyCall)
+		other, delayed := s.h.Nodes[2].Connect(t), s.h.DelayCall(peer.KindPropose, anyCall)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		_, _ = other.Change(ctx, mq.ExchangeDelete{Name: "y", IfUnused: true}) // the outcome is unknown

@@ -252,7 +252,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.PublishTo(t, "", "q", "m", -1)
-		calls := countCalls(h, peer.CallReadIndex)
+		calls := countCalls(h, peer.KindReadIndex.Number())
 		publish := func(p *mq.Publish) mq.Outcome {
 			t.Helper()
 			o, err := s.TryPublish(t.Context(), p)

@@ -79,7 +79,7 @@ func (h *handoverCluster) reject(n int) {
 // captureAround takes a backup. In each attempt it calls the next of steps, when all groups but g are captured.
 func (h *handoverCluster) captureAround(g mq.GroupID, steps ...func()) *backup.Reader {
 	isCapture := func(p *fields.Reader) bool { return p.Uint() == uint64(g) && p.Byte() == opCaptureHeld }
-	delayed := h.DelayCall(peer.CallBackup, isCapture)
+	delayed := h.DelayCall(peer.KindBackup, isCapture)
 	result := make(chan *backup.Reader, 1)
 	go func() {
 		defer close(result)
@@ -90,7 +90,7 @@ func (h *handoverCluster) captureAround(g mq.GroupID, steps ...func()) *backup.R
 		<-time.After(10 * time.Millisecond)
 		step()
 		if i < len(steps)-1 {
-			delayed = h.DelayCall(peer.CallBackup, isCapture)
+			delayed = h.DelayCall(peer.KindBackup, isCapture)
 		}
 		deliver()
 	}
@@ -151,7 +151,7 @@ func TestBackupRepeatsCapturesAfterLostHold(t *testing.T) {
 		"expiry": func(h *handoverCluster) {
 			// The next attempt starts when the hold expires, and could hold the dead letter again.
 			isHold := func(p *fields.Reader) bool { return p.Uint() == 1 && p.Byte() == opHold }
-			deliver := <-h.DelayCall(peer.CallBackup, isHold)
+			deliver := <-h.DelayCall(peer.KindBackup, isHold)
 			<-time.After(time.Second)
 			deliver()
 		},

@@ -44,7 +44,7 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
-		delayedCall := h.DelayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
+		delayedCall := h.DelayCall(peer.KindBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
 		backupDone := make(chan struct{})
 		go func() { defer close(backupDone); wantCompleteBackup(t, h.Nodes[0]) }()
 		deliver := <-delayedCall

@@ -85,7 +85,7 @@ func (e *evacuationTest) drainUntilActivation() (done chan bool) {
 	e.Mu.Lock()
 	e.DropFrame = func(_, _ mq.NodeID, frame []byte) bool {
 		p := fields.Read(frame)
-		if kind, _, call, _, _ := p.Byte(), p.Uint(), p.Byte(), p.Uint(), p.Uint(); kind != peer.FrameCall || call != peer.CallStep {
+		if kind, _, call, _, _ := p.Byte(), p.Uint(), p.Byte(), p.Uint(), p.Uint(); kind != peer.FrameCall || call != peer.CallStep.Number() {
 			return false
 		}
 		r, _ := queue.CheckStep(p.Rest())
@@ -299,7 +299,7 @@ func TestSlowEvacuationDoesNotDelayOrPurgeSmallQueue(t *testing.T) {
 		e.DropFrame = func(_, _ mq.NodeID, frame []byte) bool {
 			p := fields.Read(frame)
 			kind, _, call, _, id := p.Byte(), p.Uint(), p.Byte(), p.Uint(), p.Uint()
-			return kind == peer.FrameCall && call == peer.CallStep && id == slow
+			return kind == peer.FrameCall && call == peer.CallStep.Number() && id == slow
 		}
 		e.Mu.Unlock()
 		var wg sync.WaitGroup

@@ -20,7 +20,7 @@ import (
 func logOlderMove(h *brokertest.Cluster, from *meta.Queue, to string, count int) {
 	const partMove = 0x2B
 	destination := browse.Destination{Queue: to}
-	payload := fields.AppendBytes(fields.AppendUint(nil, uint64(from.ID)), destination.Append(nil))
+	payload := fields.AppendBytes(fields.AppendUint(nil, uint64(from.ID)), fields.Encode(nil, destination.Layout))
 	for range count {
 		payload = fields.AppendUint(payload, 1) // the distance from the previous seq
 	}

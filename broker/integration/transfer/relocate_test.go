@@ -402,7 +402,7 @@ func TestLateRelocationStepIsHarmless(t *testing.T) {
 		h.Mu.Lock()
 		h.DropFrame = func(a, b mq.NodeID, f []byte) bool {
 			p := fields.Read(f)
-			if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.StepActivate {
+			if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep.Number() || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.StepActivate {
 				return false
 			}
 			delayedFrame, from, to = slices.Clone(f), a, b

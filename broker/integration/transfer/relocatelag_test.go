@@ -56,7 +56,7 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		h.SetLeader(1, h.Nodes[2])
 		<-time.After(100 * time.Millisecond)
-		delayedCall := h.DelayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
+		delayedCall := h.DelayCall(peer.KindPropose, func(*fields.Reader) bool { return true })
 		slowRelocation := h.StartRelocation(t, h.Nodes[2], 3)
 		deliver := <-delayedCall
 		h.SetLeader(1, h.Nodes[0])
@@ -155,7 +155,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	}
 	blockers := map[string]blocker{
 		"hold": inFlight(func(h *brokertest.Cluster) <-chan func() {
-			return h.DelayCall(peer.CallHold, func(*fields.Reader) bool { return true })
+			return h.DelayCall(peer.KindHold, func(*fields.Reader) bool { return true })
 		}),
 	}
 	for name, step := range map[string]queue.Step{"prepare": queue.StepPrepare, "copy": queue.StepCopy, "activate": queue.StepActivate} {

@@ -96,7 +96,7 @@ func TestDropWaitingEndsCommit(t *testing.T) {
 func TestWaitingCommitRepeatsItsArrivalRequest(t *testing.T) {
 	withAtomicCluster(t, func(t *testing.T, h *atomicCluster) {
 		h.blockOnFullQueue()
-		repeated := h.DelayCall(peer.CallArrival, func(*fields.Reader) bool { return true })
+		repeated := h.DelayCall(peer.KindArrival, func(*fields.Reader) bool { return true })
 		brokertest.AdvanceTime(21 * time.Second)
 		if len(repeated) == 0 {
 			t.Error("the leader has kept the request")

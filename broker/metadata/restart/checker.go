@@ -18,6 +18,7 @@ import (
 	"warren/fsm/dependency"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -45,8 +46,8 @@ type Options struct {
 	Peers *peer.Peers
 	Meta  *metadata.Replica
 	Log   *slog.Logger
-	// AppendReports appends the ID and the dependency.Report of each group that this node leads.
-	AppendReports func(dst []byte) []byte
+	// Reports describes each group that this node leads.
+	Reports func() []GroupReport
 	// Changed is called when IsChecked has become true for a group.
 	Changed func()
 	// RepeatPromotion activates a passive group of a primary.
@@ -137,18 +138,42 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 }
 
-// Serve serves peer.CallChecked.
-//
-//	response: uvarint last recovery | u8 stage | uvarint n | n x uvarint group | {uvarint group | report}*
-func (c *Checker) Serve(a peer.Request) {
+// checkedCall asks a node what it knows about the check.
+var checkedCall = remote.New(peer.KindChecked, fields.Nothing, (*knowledge).layout)
+
+type knowledge struct {
+	lastRecovery uint64
+	stage        stage
+	checked      []mq.GroupID
+	reports      []GroupReport
+}
+
+// GroupReport is what a leader reports of its group.
+type GroupReport struct {
+	Group mq.GroupID
+	dependency.Report
+}
+
+func (k *knowledge) layout(c *fields.Codec) {
+	c.Uint(&k.lastRecovery)
+	c.UpTo(stageComplete, &k.stage)
+	c.Uints(&k.checked)
+	c.ToEnd(&k.reports, func(r *GroupReport, c *fields.Codec) {
+		c.Uint(&r.Group)
+		r.Report.Layout(c)
+	})
+}
+
+// Register adds the handler of the other nodes' polls.
+func (c *Checker) Register(t *peer.Handlers) { t.Add(checkedCall, c.serve) }
+
+func (c *Checker) serve(a peer.Request, _ struct{}) {
 	c.mu.Lock()
-	b := append(fields.AppendUint(nil, c.Meta.View().LastRecovery()), byte(c.stage))
-	b = fields.AppendUint(b, uint64(len(c.checked)))
-	for _, g := range c.checked {
-		b = fields.AppendUint(b, uint64(g))
-	}
+	k := knowledge{lastRecovery: c.Meta.View().LastRecovery(), stage: c.stage, checked: slices.Clone(c.checked)}
 	c.mu.Unlock()
-	a.OK(c.AppendReports(b))
+
+	k.reports = c.Reports()
+	a.OK(checkedCall, k)
 }
 
 type reports map[mq.GroupID]dependency.Report
@@ -158,36 +183,26 @@ func (c *Checker) poll(ctx context.Context) reports {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	nodes := append(c.Peers.Peers(), c.Peers.Self())
-	responses := make([]fields.Reader, len(nodes))
+	responses := make([][]GroupReport, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() { responses[i] = c.ask(ctx, node) })
 	}
 	wg.Wait()
 	all := reports{}
-	for _, p := range responses {
-		for p.More() {
-			g, report := mq.GroupID(p.Uint()), dependency.ReadReport(&p)
-			if p.Err() == nil {
-				all[g] = report
-			}
-		}
+	for _, r := range slices.Concat(responses...) {
+		all[r.Group] = r.Report
 	}
 	return all
 }
 
-// ask adopts what one node knows, and returns the rest of its response.
-func (c *Checker) ask(ctx context.Context, node mq.NodeID) fields.Reader {
-	response, _ := c.Peers.Call(ctx, node, peer.CallChecked, nil) // an empty response fails to decode
-	p := fields.Read(response)
-	lastRecovery, reached := p.Uint(), stage(p.UpTo(uint64(stageComplete)))
-	var checked []mq.GroupID
-	for range p.Count() {
-		checked = append(checked, mq.GroupID(p.Uint()))
-	}
+// ask adopts what one node knows, and returns its reports.
+func (c *Checker) ask(ctx context.Context, node mq.NodeID) []GroupReport {
+	k, err := checkedCall.Send(ctx, c.Peers.ToNode(node), struct{}{})
+
 	// A leader must know of a recovery before it assigns a ticket.
-	if p.Err() == nil && c.Meta.View().LastRecovery() >= lastRecovery {
-		c.advance(reached, checked...)
+	if err == nil && c.Meta.View().LastRecovery() >= k.lastRecovery {
+		c.advance(k.stage, k.checked...)
 	}
-	return p
+	return k.reports
 }

@@ -144,8 +144,21 @@ func (t *Table) SendAlarm(to mq.NodeID) {
 
 // ReceiveAlarm handles a peer.FrameAlarm.
 func (t *Table) ReceiveAlarm(from mq.NodeID, p *fields.Reader) {
-	if alarm := decodeFrame(p); p.Err() == nil {
+	var alarm mq.Alarm
+	p.Decode(frameLayout(&alarm))
+	if p.Err() == nil {
 		t.set(from, alarm)
+	}
+}
+
+func encodeFrame(alarm mq.Alarm) []byte {
+	return fields.Encode([]byte{peer.FrameAlarm}, frameLayout(&alarm))
+}
+
+func frameLayout(alarm *mq.Alarm) func(*fields.Codec) {
+	return func(c *fields.Codec) {
+		c.Text(&alarm.Text)
+		c.Bool(&alarm.Memory, &alarm.Disk)
 	}
 }
 

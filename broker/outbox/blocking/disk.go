@@ -61,7 +61,7 @@ func (r *DiskReport) layout(c *fields.Codec) {
 		c.Uint(&q.ID)
 		c.Bool(&q.OnlyHandovers)
 	})
-	if c.More() {
+	if c.Follows(true) {
 		c.Bool(&r.IsCritical)
 	}
 }

@@ -102,7 +102,7 @@ func (r *QuotaReport) layout(c *fields.Codec) {
 		c.Uints(&u.KeepingUp)
 	})
 
-	for i := 0; i < len(*r) && c.More(); i++ {
+	for i := 0; i < len(*r) && c.Follows(true); i++ {
 		c.Uints(&(*r)[i].Backlogs)
 		c.Texts(&(*r)[i].Worked)
 	}

@@ -12,7 +12,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -48,11 +47,6 @@ type groupProgress struct {
 	comparedIndex map[mq.NodeID]uint64 // per node, the newest index that was compared
 	// unresolved is set while a digest differs and the faulty replica is unknown.
 	unresolved bool
-}
-
-type remoteState struct {
-	leaderTerm uint64 // 0 if it is not the leader
-	digests    []Digest
 }
 
 func (t *remoteState) digestAt(index uint64) (digest uint64, ok bool) {
@@ -128,7 +122,7 @@ func (c *Checker) Compare(ctx context.Context) {
 	for i := range replicas {
 		for _, id := range replicas[i].members {
 			if since, ok := c.lastCompared(&replicas[i], id); ok && slices.Contains(peers, id) {
-				queries[id] = append(queries[id], digestQuery{replicas[i].group, since})
+				queries[id] = append(queries[id], digestQuery{replicas[i].group, digestVersion(replicas[i].group), since})
 			}
 		}
 	}
@@ -212,11 +206,6 @@ func (c *Checker) Mismatches() uint64 {
 	return c.mismatchCount
 }
 
-type digestQuery struct {
-	group mq.GroupID
-	since uint64
-}
-
 // fetchDigests requests digests from all nodes concurrently. Nodes that do not respond, or do not support the
 // request, are omitted.
 func (c *Checker) fetchDigests(ctx context.Context, queries map[mq.NodeID][]digestQuery) map[mq.GroupID]map[mq.NodeID]remoteState {
@@ -227,19 +216,19 @@ func (c *Checker) fetchDigests(ctx context.Context, queries map[mq.NodeID][]dige
 	var wg sync.WaitGroup
 	for id, nodeQueries := range queries {
 		wg.Go(func() {
-			r, err := c.peers.Call(ctx, id, peer.CallDigests, appendQueries(nil, nodeQueries))
+			states, err := digestsCall.Send(ctx, c.peers.ToNode(id), nodeQueries)
 			if err != nil {
 				c.slog.Debug("no digests to compare with", "peer", id, "err", err)
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			parseDigests(new(fields.Read(r)), func(g mq.GroupID, t remoteState) {
-				if responses[g] == nil {
-					responses[g] = map[mq.NodeID]remoteState{}
+			for _, st := range states {
+				if responses[st.group] == nil {
+					responses[st.group] = map[mq.NodeID]remoteState{}
 				}
-				responses[g][id] = t
-			})
+				responses[st.group][id] = st.remoteState
+			}
 		})
 	}
 	wg.Wait()
@@ -253,62 +242,4 @@ func digestVersion(g mq.GroupID) uint64 {
 		return meta.DigestVersion
 	}
 	return queue.DigestVersion
-}
-
-// appendQueries encodes the body of a CallDigests:
-//
-//	uvarint groups, each: uvarint group | uvarint digest version | uvarint since
-func appendQueries(b []byte, queries []digestQuery) []byte {
-	b = fields.AppendUint(b, uint64(len(queries)))
-	for _, w := range queries {
-		b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, uint64(w.group)), digestVersion(w.group)), w.since)
-	}
-	return b
-}
-
-// Serve handles a CallDigests. Groups without a local replica, or with another digest version, are omitted:
-//
-//	for each: uvarint group | uvarint leader term, or 0 | uvarint digests, each: uvarint index | uvarint digest
-func (c *Checker) Serve(req peer.Request, p *fields.Reader) {
-	var out []byte
-	for range p.Count() {
-		g, version, since := mq.GroupID(p.Uint()), p.Uint(), p.Uint()
-		if p.Err() != nil {
-			break
-		}
-		r := c.replica(g)
-		if r == nil || version != digestVersion(g) {
-			continue
-		}
-		out = appendDigests(out, g, r.Consistency(), since)
-	}
-	if p.Err() != nil {
-		req.Fail(peer.ErrFrame)
-		return
-	}
-	req.OK(out)
-}
-
-func appendDigests(b []byte, g mq.GroupID, st State, since uint64) []byte {
-	newer := slices.DeleteFunc(st.Digests, func(m Digest) bool { return m.Index <= since })
-	b = fields.AppendUint(fields.AppendUint(b, uint64(g)), st.LeaderTerm)
-	b = fields.AppendUint(b, uint64(len(newer)))
-	for _, m := range newer {
-		b = fields.AppendUint(fields.AppendUint(b, m.Index), m.Sum)
-	}
-	return b
-}
-
-// parseDigests calls f for each group in a response. It stops at the first malformed record.
-func parseDigests(p *fields.Reader, f func(g mq.GroupID, t remoteState)) {
-	for p.More() {
-		g, t := mq.GroupID(p.Uint()), remoteState{leaderTerm: p.Uint()}
-		for range p.Count() {
-			t.digests = append(t.digests, Digest{p.Uint(), p.Uint()})
-		}
-		if p.Err() != nil {
-			return
-		}
-		f(g, t)
-	}
 }

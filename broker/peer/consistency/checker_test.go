@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -81,6 +80,8 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 	}
 }
 
-func TestParseDigestsIgnoresMalformedRecord(t *testing.T) {
-	parseDigests(new(fields.Read([]byte{1, 0, 200})), func(mq.GroupID, remoteState) { t.Error("malformed record was accepted") })
+func TestMalformedDigestsAreRefused(t *testing.T) {
+	if states, err := digestsCall.ParseResponse([]byte{1, 0, 200}); err == nil || states != nil {
+		t.Errorf("got %v, %v", states, err)
+	}
 }

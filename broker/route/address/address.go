@@ -128,60 +128,37 @@ func (a *Address) IsRecall() bool { return a.Why == Undone || a.Why == Replayed 
 // OutlivesDestinations reports whether a message is routed again if all its destinations are deleted before one has it.
 func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != nil }
 
-// Append encodes the address for a group's log, with the queues that it was routed to, if any:
-//
-//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue
-//	| into and recall, if it is a recall | resumes, reached and vhost version, if into is 0 | 1, if narrowed
+func (a *Address) layout(queues *[]mq.QueueID) func(*fields.Codec) {
+	return func(c *fields.Codec) {
+		c.Text(&a.Why)
+		c.Text(&a.VHost, &a.Queue, &a.Exchange, &a.Key)
+		c.Bool(&a.Rekey, &a.AtLeastOnce)
+		c.Pointer(&a.To, (*browse.Destination).Layout)
+		c.Uints(queues)
+
+		if a.IsRecall() {
+			c.Uint(&a.Into)
+			c.Uint(&a.Recall)
+		}
+		if a.IsRecall() && a.Into == 0 {
+			c.Text(&a.Resumes)
+			c.Uints(&a.Reached)
+			c.Uint(&a.VHostVersion)
+		}
+		if c.Follows(a.Narrowed) {
+			c.Bool(&a.Narrowed)
+		}
+	}
+}
+
+// Append encodes the address for a group's log, with the queues that it was routed to, if any.
 func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
-	for _, s := range [...]string{string(a.Why), a.VHost, a.Queue, a.Exchange, a.Key} {
-		b = fields.AppendString(b, s)
-	}
-	b = fields.AppendBool(fields.AppendBool(fields.AppendBool(b, a.Rekey), a.AtLeastOnce), a.To != nil)
-	if a.To != nil {
-		b = a.To.Append(b)
-	}
-	b = appendQueues(b, queues)
-	if a.IsRecall() {
-		b = fields.AppendUint(fields.AppendUint(b, uint64(a.Into)), a.Recall)
-	}
-	if a.IsRecall() && a.Into == 0 {
-		b = fields.AppendUint(appendQueues(fields.AppendString(b, string(a.Resumes)), a.Reached), a.VHostVersion)
-	}
-	if a.Narrowed {
-		b = fields.AppendBool(b, true)
-	}
-	return b
+	return fields.Encode(b, a.layout(&queues))
 }
 
 // Parse decodes the output of Append.
 func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
-	p := fields.Read(b)
-	a = &Address{Why: Reason(p.Text()), VHost: p.Text(), Queue: p.Text(), Exchange: p.Text(), Key: p.Text(), Rekey: p.Bool(), AtLeastOnce: p.Bool()}
-	if p.Bool() {
-		a.To = new(browse.ReadDestination(&p))
-	}
-	queues = readQueues(&p)
-	if a.IsRecall() {
-		a.Into, a.Recall = mq.QueueID(p.Uint()), p.Uint()
-	}
-	if a.IsRecall() && a.Into == 0 {
-		a.Resumes, a.Reached, a.VHostVersion = Reason(p.Text()), readQueues(&p), p.Uint()
-	}
-	a.Narrowed = p.More() && p.Bool()
-	return a, queues, p.Err()
-}
-
-func appendQueues(b []byte, queues []mq.QueueID) []byte {
-	b = fields.AppendUint(b, uint64(len(queues)))
-	for _, id := range queues {
-		b = fields.AppendUint(b, uint64(id))
-	}
-	return b
-}
-
-func readQueues(p *fields.Reader) (queues []mq.QueueID) {
-	for range p.Count() {
-		queues = append(queues, mq.QueueID(p.Uint()))
-	}
-	return queues
+	a = &Address{}
+	err = fields.Decode(b, a.layout(&queues))
+	return a, queues, err
 }

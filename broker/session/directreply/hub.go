@@ -17,6 +17,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -121,13 +122,18 @@ func (h *Hub) Exists(ctx context.Context, vhost, name string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	r, err := h.peers.Call(ctx, node, peer.CallRequester, a.append(nil, vhost))
-	return err == nil && len(r) == 1 && r[0] != 0
+	exists, _ := existsCall.Send(ctx, h.peers.ToNode(node), a.append(nil, vhost))
+	return exists
 }
 
-// ServeExists responds to a peer.CallRequester.
-func (h *Hub) ServeExists(req peer.Request, p *fields.Reader) {
-	req.OK(fields.AppendBool(nil, h.readRequester(p) != nil))
+// existsCall asks whether a node has the requester of an address, which is encoded as in a reply.
+var existsCall = remote.New(peer.KindRequester, fields.Raw, fields.Bool)
+
+// Register adds the handler of Exists.
+func (h *Hub) Register(t *peer.Handlers) {
+	t.Add(existsCall, func(req peer.Request, address []byte) {
+		req.OK(existsCall, h.readRequester(new(fields.Read(address))) != nil)
+	})
 }
 
 // Send sends a message to the requesters named by its routing key and by extraKeys. As in RabbitMQ since 4.2,

@@ -7,7 +7,6 @@ import (
 	"warren/broker/browse"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -31,7 +30,7 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 	}
 	start, bytes, wanted := time.Now(), 0, query.Count
 	for {
-		page, err := c.browsePage(ctx, q, &query)
+		page, err := peer.CallBrowse.Send(ctx, c.afterReturns(q, c.peers.ToQueueLarge(q.ID, c.locate(q))), query)
 		if err != nil {
 			return result, err
 		}
@@ -44,16 +43,4 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 		}
 		query.From, query.Skip, query.Count = page.Next, 0, wanted-uint64(len(result.Messages))
 	}
-}
-
-func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Query) (browse.Page, error) {
-	request := query.Append(fields.AppendUint(nil, uint64(q.ID)))
-	if err := c.AwaitReturns(ctx, q); err != nil {
-		return browse.Page{}, err
-	}
-	page, err := c.peers.CallLeaderLarge(ctx, peer.CallBrowse, func() mq.GroupID { return c.GroupOf(q) }, request)
-	if err != nil {
-		return browse.Page{}, err
-	}
-	return browse.ReadPage(page)
 }

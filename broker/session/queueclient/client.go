@@ -13,7 +13,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -54,57 +54,46 @@ func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 	return nil
 }
 
-// CallQueueFunc sends a request to a queue's leader, after the queue's buffered returns. See
-// peer.Peers.CallLeaderOf for the arguments.
-func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
-	if err := c.AwaitReturns(ctx, q); err != nil {
-		return nil, err
-	}
-	return c.CallQueueUnordered(ctx, kind, q, request, callbacks)
+// To returns the route to a queue's leader. Its requests follow the queue's buffered returns.
+func (c *Client) To(q *meta.Queue) remote.Route { return c.afterReturns(q, c.ToUnordered(q)) }
+
+// ToUnordered is like To, but a request may overtake the buffered returns.
+func (c *Client) ToUnordered(q *meta.Queue) remote.Route {
+	return c.peers.ToQueue(q.ID, c.locate(q), nil)
 }
 
-// CallQueueUnordered is like CallQueueFunc, but the request may overtake the buffered returns.
-func (c *Client) CallQueueUnordered(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
-	return c.peers.CallLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, callbacks)
+func (c *Client) locate(q *meta.Queue) peer.Locator {
+	return func() mq.GroupID { return c.GroupOf(q) }
 }
 
-// CallQueue sends a queue's leader a request that consists of the queue's ID followed by args.
-func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, args []byte) ([]byte, error) {
-	request := append(fields.AppendUint(nil, uint64(q.ID)), args...)
-	return c.CallQueueFunc(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
+func (c *Client) afterReturns(q *meta.Queue, to remote.Route) remote.Route {
+	return to.After(func(ctx context.Context) error { return c.AwaitReturns(ctx, q) })
 }
 
-// callAfterResults waits for the results of this node's publishes and settlements, and then calls CallQueue.
-func (c *Client) callAfterResults(ctx context.Context, kind byte, q *meta.Queue, args []byte) (fields.Reader, error) {
-	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
-		return fields.Reader{}, err
-	}
-	r, err := c.CallQueue(ctx, kind, q, args)
-	return fields.Read(r), err
+// afterResults is like To, but also waits for the results of this node's publishes and settlements.
+func (c *Client) afterResults(q *meta.Queue) remote.Route {
+	return c.To(q).After(func(ctx context.Context) error { return c.outboxes.AwaitResults(ctx, c.GroupOf(q)) })
 }
 
 // Stat returns a queue's counts.
 func (c *Client) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return c.stat(ctx, q, statReason{})
+	return c.stat(ctx, q, peer.StatReason{})
 }
 
 // Declared returns a queue's counts for a redeclaration, which counts as a use of the queue.
 func (c *Client) Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error) {
-	return c.stat(ctx, q, statReason{declare: true, passive: passive})
+	return c.stat(ctx, q, peer.StatReason{Declares: true, IsPassive: passive})
 }
 
 // Deleting returns a queue's counts before its deletion. The leader responds only once the queue's dead
 // letters are in the log. To that end it may close the queue, so the caller must go on to delete it.
 func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return c.stat(ctx, q, statReason{deleting: true})
+	return c.stat(ctx, q, peer.StatReason{Deletes: true})
 }
 
-// statReason is the body of a CallStat.
-type statReason struct{ declare, deleting, passive bool }
-
-func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
+func (c *Client) stat(ctx context.Context, q *meta.Queue, reason peer.StatReason) (peer.QueueStat, error) {
 	await := c.outboxes.AwaitResults
-	if reason.declare && !reason.passive {
+	if reason.Declares && !reason.IsPassive {
 		// Many programs declare before each publish, and must not wait for the commit of deferred acknowledgements.
 		// The leader's counts already omit those messages.
 		await = c.outboxes.AwaitPublishesAndRejects
@@ -113,20 +102,7 @@ func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (pe
 	if err != nil {
 		return peer.QueueStat{}, err
 	}
-	return c.askStat(ctx, q, reason)
-}
-
-// askStat is like stat, but does not wait for the results of this node's publishes and settlements.
-func (c *Client) askStat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
-	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, reason.declare), reason.deleting), reason.passive)
-	response, err := c.CallQueue(ctx, peer.CallStat, q, body)
-	if err != nil {
-		return peer.QueueStat{}, err
-	}
-	p := fields.Read(response)
-	st := peer.QueueStat{Ready: p.Uint(), Unacked: p.Uint(), Consumers: uint32(p.Uint())}
-	st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())
-	return st, p.Err()
+	return peer.CallStat.Send(ctx, c.To(q), reason)
 }
 
 // Purge drops a queue's ready messages and returns their number.
@@ -134,35 +110,32 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 	if q.IsStream() {
 		return 0, q.StreamUnsupportedError(mq.NotImplemented, "queue.purge")
 	}
-	p, err := c.callAfterResults(ctx, peer.CallPurge, q, c.describeTrashing(ctx, q, queue.ByPurge))
-	if err != nil {
-		return 0, err
-	}
-	return uint32(p.Uint()), p.Err()
+	count, err := peer.CallPurge.Send(ctx, c.afterResults(q), c.describeTrashing(ctx, q, queue.ByPurge))
+	return uint32(count), err
 }
 
-// describeTrashing returns the encoded queue.Trashing for a removal from q, or nil if its messages are not to be kept.
+// describeTrashing returns the queue.Trashing for a removal from q, or nil if its messages are not to be kept.
 // q is nil if the leaders choose the queues.
-func (c *Client) describeTrashing(ctx context.Context, q *meta.Queue, cause queue.Cause) []byte {
+func (c *Client) describeTrashing(ctx context.Context, q *meta.Queue, cause queue.Cause) *queue.Trashing {
 	disposal := mq.DisposalOf(ctx)
 	if disposal.Permanent || q != nil && !q.IsKeptOnDeletion() || c.meta.View().TrashRetentionMs() == 0 {
 		return nil
 	}
 
 	author, _ := mq.AuthorOf(ctx)
-	t := queue.Trashing{Entry: cmp.Or(disposal.Entry, mq.NewTrashID()), Cause: cause, Author: author.User}
-	return t.AppendTo(nil)
+	return &queue.Trashing{Entry: cmp.Or(disposal.Entry, mq.NewTrashID()), Cause: cause, Author: author.User}
 }
 
 // RequireView returns once no leader of a queue can deliver by a View that is older than index.
 func (c *Client) RequireView(ctx context.Context, q *meta.Queue, index uint64) error {
-	_, err := c.CallQueue(ctx, peer.CallRequireView, q, fields.AppendUint(nil, index))
+	_, err := peer.CallRequireView.Send(ctx, c.To(q), index)
 	return err
 }
 
 // RelocateQueue moves a queue to another group, and returns when the move has ended.
 func (c *Client) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
-	_, err := c.CallQueue(ctx, peer.CallRelocate, q, fields.AppendUint(nil, uint64(to)))
+	route := c.afterReturns(q, c.peers.ToLeader(c.locate(q)))
+	_, err := peer.CallRelocate.Send(ctx, route, peer.Relocate{Queue: q.ID, To: to})
 	return err
 }
 
@@ -172,18 +145,14 @@ func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool
 	if q.IsStream() { // RabbitMQ ignores both conditions and deletes the stream; here the leader does not know the stream's readers
 		return 0, q.StreamUnsupportedError(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
 	}
-	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
+	removed, err := peer.CallRemove.Send(ctx, c.afterResults(q), peer.Remove{IfUnused: unused, IfEmpty: empty})
 	if err != nil {
 		if err = IgnoreNotFound(err); err == nil { // deleted by another client, or by a duplicate of this request
 			_, err = c.meta.Propose(ctx) // returns once every live node has applied the deletion
 		}
 		return 0, err
 	}
-	ready, index := p.Uint(), p.Uint()
-	if p.Err() != nil {
-		return 0, p.Err()
-	}
-	return ready, c.peers.ClientError(ctx, mq.MetadataGroup, c.meta.Await(ctx, index))
+	return removed.Ready, c.peers.ClientError(ctx, mq.MetadataGroup, c.meta.Await(ctx, removed.Index))
 }
 
 // IgnoreNotFound returns err, or nil if err means that the queue does not exist.
@@ -197,6 +166,6 @@ func IgnoreNotFound(err error) error {
 // AwaitDemand waits until a queue's demand differs from known, and returns it. A queue has demand while
 // it is empty and a consumer of priority 0 or more has credit.
 func (c *Client) AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error) {
-	_, err := c.CallQueue(ctx, peer.CallDemand, q, fields.AppendBool(nil, known))
+	_, err := peer.CallDemand.Send(ctx, c.To(q), known)
 	return !known, err
 }

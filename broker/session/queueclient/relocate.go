@@ -9,7 +9,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -20,21 +19,13 @@ func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, asCopy boo
 	if asCopy {
 		to.Copy = 1 // any nonzero value: the leader replaces it with the request's ID
 	}
-	b := fields.AppendUint(nil, rand.Uint64()|1)
-	b = to.Append(fields.AppendBool(b, remove))
-	prevSeq := mq.Seq(0)
-	for _, seq := range seqs {
-		b = fields.AppendUint(b, uint64(seq-prevSeq))
-		prevSeq = seq
-	}
-
-	kind := byte(peer.CallMove)
+	call, request := peer.CallMove, peer.Move{ID: rand.Uint64() | 1, Deletes: remove, To: to, Seqs: seqs}
 	if trashing := c.describeTrashing(ctx, q, queue.BySelection); remove && trashing != nil {
-		kind, b = peer.CallDiscard, append(trashing, b...)
+		call, request.Trashing = peer.CallDiscard, trashing
 	}
 
 	leaderBefore, _ := c.peers.Leader(c.GroupOf(q))
-	r, err := c.CallQueue(ctx, kind, q, b)
+	r, err := call.Send(ctx, c.To(q), request)
 	if err != nil {
 		return result, err
 	}

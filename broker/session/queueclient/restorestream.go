@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"warren/broker/outbox"
-	"warren/broker/peer"
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -85,10 +84,6 @@ func (c *Client) RescueStream(ctx context.Context, q *meta.Queue, source uint64,
 }
 
 func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.ImportProgress, uint64, error) {
-	b, err := c.CallQueue(ctx, peer.CallStream, q, streamlog.Query{}.Append(nil))
-	if err != nil {
-		return stream.ImportProgress{}, 0, err
-	}
-	response, err := streamlog.ParseResponse(b)
+	response, err := streamlog.CallQuery.Send(ctx, c.To(q), "")
 	return response.Imported, response.Stats.Next, err
 }

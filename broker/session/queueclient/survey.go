@@ -68,7 +68,7 @@ func (c *Client) surveyGroup(ctx context.Context, g mq.GroupID, queues []*meta.Q
 	for range min(surveyRequestsMax, len(queues)) {
 		wg.Go(func() {
 			for i := taken.Add(1) - 1; i < int64(len(queues)) && ctx.Err() == nil; i = taken.Add(1) - 1 {
-				if st, err := c.askStat(ctx, queues[i], statReason{}); err == nil {
+				if st, err := peer.CallStat.Send(ctx, c.To(queues[i]), peer.StatReason{}); err == nil {
 					select {
 					case responded <- struct{}{}:
 					default:

@@ -13,7 +13,7 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -41,24 +41,24 @@ type Waiting struct {
 func (c *Client) ListWaiting(ctx context.Context, vhost string) (all []Waiting, problems []string, _ error) {
 	var mu sync.Mutex
 	problems = c.askAllGroups(func(g mq.GroupID) error {
-		p, err := c.callGroup(ctx, peer.CallListWaiting, g, fields.AppendString(nil, vhost))
+		list, err := c.callGroup(ctx, peer.CallListWaiting, g, vhost)
 		if err != nil {
 			return err
 		}
+
 		mu.Lock()
 		defer mu.Unlock()
-		truncated := p.Bool()
-		for p.More() && p.Err() == nil {
-			to, destinations, err := address.Parse(p.Bytes())
+		for _, w := range list.Entries {
+			to, destinations, err := address.Parse(w.Address)
 			if err != nil {
 				return err
 			}
-			all = append(all, Waiting{to, destinations, p.Uint(), p.Int()})
+			all = append(all, Waiting{to, destinations, w.Messages, w.ForMs})
 		}
-		if truncated {
+		if list.IsTruncated {
 			return errListTruncated
 		}
-		return p.Err()
+		return nil
 	})
 	return all, problems, nil
 }
@@ -69,11 +69,11 @@ func (c *Client) DropWaiting(ctx context.Context, queues []*meta.Queue, authoriz
 	if err := authorize(); err != nil {
 		return 0, nil, err
 	}
-	ids := fields.AppendUint(nil, uint64(len(queues)))
+	request := peer.DropWaiting{Trashing: c.describeTrashing(ctx, nil, queue.BySelection)}
 	for _, q := range queues {
-		ids = fields.AppendUint(ids, uint64(q.ID))
+		request.Queues = append(request.Queues, q.ID)
 	}
-	ids = append(ids, c.describeTrashing(ctx, nil, queue.BySelection)...)
+
 	var mu sync.Mutex
 	afterSlice := func(n uint64, more bool) (proceed bool) {
 		mu.Lock()
@@ -84,23 +84,19 @@ func (c *Client) DropWaiting(ctx context.Context, queues []*meta.Queue, authoriz
 		}
 		return more && err == nil
 	}
-	problems = c.askAllGroups(func(g mq.GroupID) error { return c.dropInGroup(ctx, g, ids, afterSlice) })
+	problems = c.askAllGroups(func(g mq.GroupID) error { return c.dropInGroup(ctx, g, request, afterSlice) })
 	return dropped, problems, err
 }
 
-func (c *Client) dropInGroup(ctx context.Context, g mq.GroupID, ids []byte, afterSlice func(dropped uint64, more bool) (proceed bool)) error {
-	var term, lastOrder uint64
+func (c *Client) dropInGroup(ctx context.Context, g mq.GroupID, request peer.DropWaiting, afterSlice func(dropped uint64, more bool) (proceed bool)) error {
 	for progressAt := time.Now(); time.Since(progressAt) < waitingTimeout; {
-		p, err := c.callGroup(ctx, peer.CallDropWaiting, g, append(fields.AppendUint(fields.AppendUint(nil, term), lastOrder), ids...))
-		if err != nil {
+		dropped, err := c.callGroup(ctx, peer.CallDropWaiting, g, request)
+		if err != nil || !afterSlice(dropped.Messages, dropped.HasMore) {
 			return err
 		}
-		term, lastOrder = p.Uint(), p.Uint()
-		dropped, more := p.Uint(), p.Bool()
-		if p.Err() != nil || !afterSlice(dropped, more) {
-			return p.Err()
-		}
-		if dropped > 0 {
+
+		request.DropEnd = dropped.DropEnd
+		if dropped.Messages > 0 {
 			progressAt = time.Now()
 		} else {
 			<-time.After(peer.CallRetryMin)
@@ -110,17 +106,18 @@ func (c *Client) dropInGroup(ctx context.Context, g mq.GroupID, ids []byte, afte
 }
 
 // callGroup sends a request that names no queue.
-func (c *Client) callGroup(ctx context.Context, kind byte, g mq.GroupID, args []byte) (fields.Reader, error) {
+func (c *Client) callGroup[Q, R any](ctx context.Context, call remote.Call[Q, R], g mq.GroupID, request Q) (response R, err error) {
 	if ctx.Err() != nil {
-		return fields.Reader{}, errUnavailable
+		return response, errUnavailable
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
 	defer cancel()
-	response, err := c.peers.CallLeader(ctx, kind, g, append(fields.AppendUint(nil, 0), args...))
+	response, err = call.Send(ctx, c.peers.ToShard(g), request)
 	if err != nil && ctx.Err() != nil {
 		err = errUnavailable
 	}
-	return fields.Read(response), err
+	return response, err
 }
 
 // askAllGroups calls ask concurrently for all groups that can hold queues, and describes the failures.

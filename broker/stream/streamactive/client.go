@@ -11,7 +11,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/elapsed"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -60,17 +59,14 @@ func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.Stream
 	return m, nil
 }
 
-// Serve responds to a leader's request for a report.
-func (cl *Client) Serve(req peer.Request, p *fields.Reader) {
-	kind, g := p.Byte(), mq.GroupID(p.Uint())
-	if p.Err() != nil || kind != callWake {
-		req.Fail(peer.ErrFrame)
-		return
-	}
+// Register adds the handler of a leader's request for a report.
+func (cl *Client) Register(t *peer.Handlers) { t.Add(wakeCall, cl.serveWake) }
+
+func (cl *Client) serveWake(req peer.Request, g mq.GroupID) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	cl.reportNowLocked(g)
-	req.OK(nil)
+	req.Done()
 }
 
 // Group holds the consumers of one stream that have the same name, in the order in which they joined.
@@ -123,12 +119,8 @@ func (cl *Client) listConsumers(ctx context.Context, g mq.GroupID) ([]*Consumer,
 	if _, ok := cl.peers.ActiveLeader(g); !ok {
 		return nil, false
 	}
-	response, err := cl.peers.CallLeader(ctx, peer.CallStreamActive, g, []byte{callList})
-	p := new(fields.Read(response))
-	if consumers := readConsumers(p); err == nil && p.Err() == nil {
-		return consumers, true
-	}
-	return nil, false
+	consumers, err := listCall.Send(ctx, cl.peers.ToLeader(peer.In(g)), struct{}{})
+	return consumers, err == nil
 }
 
 // reporter sends the reports for one stream group, one at a time. It exists while there are members
@@ -192,20 +184,17 @@ func (r *reporter) sendReport() (responded bool) {
 	defer cancel()
 	var sentAt elapsed.Instant
 	var members []*member
-	response, err := cl.peers.CallLeaderFunc(ctx, peer.CallStreamActive, r.group, func(mq.IncarnationID) []byte {
+	verdicts, err := reportCall.SendFunc(ctx, cl.peers.ToLeader(peer.In(r.group)), func() (report []*Consumer) {
 		cl.mu.Lock()
 		defer cl.mu.Unlock()
 		sentAt, members = elapsed.Now(), slices.Clone(r.members)
-		body := []byte{callReport}
 		for _, m := range members {
 			m.expireTurnLocked()
-			m.reportedPhase, body = m.phase, appendConsumer(body, &m.Consumer)
+			m.reportedPhase, report = m.phase, append(report, new(m.Consumer))
 		}
-		return body
-	}, nil)
-	p := new(fields.Read(response))
-	verdicts := readVerdicts(p)
-	if err != nil || p.Err() != nil || len(verdicts) != len(members) {
+		return report
+	})
+	if err != nil || len(verdicts) != len(members) {
 		return false
 	}
 	cl.mu.Lock()

@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -41,40 +40,40 @@ func NewCoordinator(peers *peer.Peers, currentView func(context.Context) (meta.C
 // the next election, the Coordinator mistakes an old removal for a recent one and waits for that node.
 func (co *Coordinator) NoteRemovals(v *meta.View) { co.removedNodes.recordRemovals(v) }
 
-// Serve responds to a peer.CallStreamActive for the leader of g.
-func (co *Coordinator) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
-	kind, consumers := p.Byte(), readConsumers(p)
-	if p.Err() != nil || kind > callList {
-		req.Fail(peer.ErrFrame)
-		return
-	}
-	co.mu.Lock()
-	defer co.mu.Unlock()
-	term, termStart, ok := co.leadership(g)
-	if !ok {
-		req.NotLeader()
-		return
-	}
-	r := co.rosters[g]
-	if r == nil || r.term != term {
-		r = newRoster(term, termStart)
-		co.rosters[g] = r
-		if time.Since(termStart) <= leaseWithMargin {
-			go co.findLeaseHolders(r, g)
+// Register adds the handlers of a stream group's leader.
+func (co *Coordinator) Register(t *peer.Handlers) {
+	t.Add(reportCall, co.withRoster(co.serveReport))
+	t.Add(listCall, co.withRoster(co.serveList))
+}
+
+// withRoster returns a handler that has mu, and the roster of the group's present term.
+func (co *Coordinator) withRoster[R any](serve func(peer.Request, *roster, R)) func(peer.Request, R) {
+	return func(req peer.Request, request R) {
+		co.mu.Lock()
+		defer co.mu.Unlock()
+		term, termStart, ok := co.leadership(req.Group)
+		if !ok {
+			req.NotLeader()
+			return
 		}
+
+		r := co.rosters[req.Group]
+		if r == nil || r.term != term {
+			r = newRoster(term, termStart)
+			co.rosters[req.Group] = r
+			if time.Since(termStart) <= leaseWithMargin {
+				go co.findLeaseHolders(r, req.Group)
+			}
+		}
+		serve(req, r, request)
 	}
-	if kind == callList {
-		req.OK(co.encodeConsumers(r))
-		return
-	}
+}
+
+func (co *Coordinator) serveReport(req peer.Request, r *roster, consumers []*Consumer) {
 	verdicts, toWake := r.handleReport(req.From, consumers, time.Now(), co.peers.Dead)
-	var response []byte
-	for _, v := range verdicts {
-		response = appendVerdict(response, v)
-	}
-	req.OK(response)
+	req.OK(reportCall, verdicts)
 	for _, id := range toWake {
-		go co.requestReport(id, g)
+		go co.requestReport(id, req.Group)
 	}
 }
 
@@ -104,19 +103,18 @@ func (co *Coordinator) findLeaseHolders(r *roster, g mq.GroupID) {
 	}
 }
 
-func (co *Coordinator) encodeConsumers(r *roster) (response []byte) {
+func (co *Coordinator) serveList(req peer.Request, r *roster, _ struct{}) {
 	r.dropExpiredReports(time.Now(), co.peers.Dead)
+	var all []*Consumer
 	for _, g := range r.groups() {
-		for _, c := range g {
-			response = appendConsumer(response, c)
-		}
+		all = append(all, g...)
 	}
-	return response
+	req.OK(listCall, all)
 }
 
 // requestReport asks a node for a report. A lost request is repeated at the next report of any node.
 func (co *Coordinator) requestReport(id mq.NodeID, g mq.GroupID) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportInterval)
 	defer cancel()
-	_, _ = co.peers.Call(ctx, id, peer.CallStreamActive, fields.AppendUint([]byte{callWake}, uint64(g)))
+	_, _ = wakeCall.Send(ctx, co.peers.ToNode(id), g)
 }

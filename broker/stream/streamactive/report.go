@@ -3,7 +3,9 @@ package streamactive
 import (
 	"time"
 
+	"warren/broker/peer"
 	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -20,11 +22,13 @@ const (
 	leaseWithMargin = leaseDuration + time.Second
 )
 
-// The first byte of a peer.CallStreamActive.
-const (
-	callReport = iota // to a leader: all consumers of the sender; the response has a verdict for each
-	callList          // to a leader: return all consumers
-	callWake          // from a leader: send a report now for the group whose ID follows
+var (
+	// reportCall gives a leader all consumers of the sender, and returns a verdict for each.
+	reportCall = remote.New(peer.KindStreamActive.Variant(0), fields.Many(consumerLayout), fields.Many((*verdict).layout))
+	// listCall returns all consumers that a leader knows.
+	listCall = remote.New(peer.KindStreamActive.Variant(1), fields.Nothing, fields.Many(consumerLayout))
+	// wakeCall asks a node to report now to the leader of a group.
+	wakeCall = remote.New(peer.KindStreamActive.Variant(2), fields.Uint[mq.GroupID], fields.Nothing)
 )
 
 // NoPartition is the partition index of a consumer that names no super stream.
@@ -56,20 +60,16 @@ type Consumer struct {
 // Active reports whether it is the consumer's turn.
 func (c *Consumer) Active() bool { return c.phase == phaseActive }
 
-func appendConsumer(dst []byte, c *Consumer) []byte {
-	dst = fields.AppendString(fields.AppendUint(dst, uint64(c.Stream)), c.Name)
-	dst = fields.AppendString(fields.AppendInt(dst, int64(c.Partition)), c.Connection)
-	return append(fields.AppendUint(dst, c.rank), c.Subscription, byte(c.phase))
-}
+func consumerLayout(consumer **Consumer, c *fields.Codec) { c.Target(consumer, (*Consumer).layout) }
 
-func readConsumers(p *fields.Reader) (consumers []*Consumer) {
-	for p.More() {
-		consumers = append(consumers, &Consumer{
-			Stream: mq.QueueID(p.Uint()), Name: p.Text(), Partition: int(p.Int()), Connection: p.Text(),
-			rank: p.Uint(), Subscription: p.Byte(), phase: phase(p.Byte()),
-		})
-	}
-	return consumers
+func (c *Consumer) layout(codec *fields.Codec) {
+	codec.Uint(&c.Stream)
+	codec.Text(&c.Name)
+	codec.Int(&c.Partition)
+	codec.Text(&c.Connection)
+	codec.Uint(&c.rank)
+	codec.Byte(&c.Subscription)
+	codec.Byte(&c.phase)
 }
 
 // verdict is the leader's response for one consumer in a report.
@@ -78,13 +78,7 @@ type verdict struct {
 	granted bool
 }
 
-func appendVerdict(dst []byte, v verdict) []byte {
-	return fields.AppendBool(fields.AppendUint(dst, v.rank), v.granted)
-}
-
-func readVerdicts(p *fields.Reader) (verdicts []verdict) {
-	for p.More() {
-		verdicts = append(verdicts, verdict{p.Uint(), p.Bool()})
-	}
-	return verdicts
+func (v *verdict) layout(c *fields.Codec) {
+	c.Uint(&v.rank)
+	c.Bool(&v.granted)
 }

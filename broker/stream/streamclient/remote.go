@@ -1,33 +1,18 @@
 package streamclient
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"warren/broker/peer"
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
-	"warren/internal/fields"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/mq/chunk"
 )
 
-// A peer.CallStreamRead is: u8 operation | group | stream | arguments. Its response is: u8 status | results.
-const (
-	opExtent = 1 // -> first | next | time of the last chunk
-	opSeek   = 2 // offset | time -> position | first offset of its chunk
-	opPoll   = 3 // position -> bytes that remain | up to pollBytes
-	opRead   = 4 // position -> bytes that remain | up to readBytes
-	opVerify = 5 // position
-
-	statusOK   = 0
-	statusIdle = 1
-	statusSeek = 2
-)
-
-// One new chunk may wake any number of cursors, so an opPoll returns at most pollBytes. The rest is fetched
-// with opRead, and at most transfersMax of those are in flight to each node. The two limits bound the memory
+// One new chunk may wake any number of cursors, so a pollCall returns at most pollBytes. The rest is fetched
+// with readCall, and at most transfersMax of those are in flight to each node. The two limits bound the memory
 // at the serving node, and the bytes that delay other frames on the lane.
 const (
 	pollBytes    = 8 << 10
@@ -41,49 +26,34 @@ type remoteSource struct {
 	hasMore bool // more bytes were available after the last response
 }
 
-func (r *remoteSource) newRequest(op byte) []byte {
-	return fields.AppendUint(fields.AppendUint([]byte{op}, uint64(r.queue.Group)), uint64(r.queue.ID))
-}
-
-// call sends a request, and returns a reader for its results. wait is how long the other node may wait for
-// new data.
-func (r *remoteSource) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
+// call sends a request about the stream. wait is how long the other node may wait for new data.
+func (r *remoteSource) call[T any](ctx context.Context, call remote.Call[request, response[T]], q request, wait time.Duration) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+responseTimeout)
 	defer cancel()
-	response, err := r.client.Peers.Call(ctx, r.node, peer.CallStreamRead, request)
-	if err != nil {
-		return nil, err
-	}
-	p := new(fields.Read(response))
-	switch p.Byte() {
-	case statusOK:
-		return p, p.Err()
+
+	q.group, q.stream = r.queue.Group, r.queue.ID
+	response, err := call.Send(ctx, r.client.Peers.ToNode(r.node), q)
+	switch response.status {
 	case statusIdle:
-		return nil, errIdle
+		err = errIdle
 	case statusSeek:
-		return nil, streamlog.ErrSeek
+		err = streamlog.ErrSeek
 	}
-	return nil, peer.ErrFrame
+	return response.result, err
 }
 
 func (r *remoteSource) extent(ctx context.Context) (streamlog.Extent, error) {
-	p, err := r.call(ctx, r.newRequest(opExtent), 0)
-	if err != nil {
-		return streamlog.Extent{}, err
-	}
-	return streamlog.Extent{First: p.Uint(), Next: p.Uint(), LastMs: p.Int()}, p.Err()
+	return r.call(ctx, extentCall, request{}, 0)
 }
 
 func (r *remoteSource) seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error) {
-	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.newRequest(opSeek), t.Offset), t.TimeMs), pollTimeout)
-	if err != nil {
-		return streamlog.Position{}, 0, err
-	}
-	return readPosition(p, r.queue.ID), p.Uint(), p.Err()
+	f, err := r.call(ctx, seekCall, request{target: t}, pollTimeout)
+	f.position.Segment.Stream = uint64(r.queue.ID)
+	return f.position, f.first, err
 }
 
 func (r *remoteSource) read(ctx context.Context, pos streamlog.Position, dst buffer) error {
-	op := byte(opPoll)
+	call := pollCall
 	if r.hasMore {
 		sem := r.client.readSemaphore(r.node)
 		select {
@@ -94,25 +64,22 @@ func (r *remoteSource) read(ctx context.Context, pos streamlog.Position, dst buf
 			return context.DeadlineExceeded
 		}
 		defer func() { <-sem }()
-		op, r.hasMore = opRead, false
+		call, r.hasMore = readCall, false
 	}
-	p, err := r.call(ctx, appendPosition(r.newRequest(op), pos), pollTimeout)
+
+	p, err := r.call(ctx, call, request{position: pos}, pollTimeout)
 	if err != nil {
 		return err
 	}
-	r.hasMore = p.Uint() > 0
-	data := p.Rest()
-	if len(data) == 0 {
-		return cmp.Or(p.Err(), peer.ErrFrame)
-	}
-	b, err := dst.extend(len(data))
-	copy(b, data)
+	r.hasMore = p.remaining > 0
+	b, err := dst.extend(len(p.data))
+	copy(b, p.data)
 	return err
 }
 
 func (r *remoteSource) verify(id chunk.SegmentID) {
-	replica, request := *r, appendPosition(r.newRequest(opVerify), streamlog.Position{Segment: id})
-	go func() { _, _ = replica.call(context.Background(), request, 0) }() // if the request is lost, the next reader reports the chunk
+	replica, q := *r, request{position: streamlog.Position{Segment: id}}
+	go func() { _, _ = replica.call(context.Background(), verifyCall, q, 0) }() // if the request is lost, the next reader reports the chunk
 }
 
 func (c *Client) readSemaphore(node mq.NodeID) chan struct{} {
@@ -122,16 +89,4 @@ func (c *Client) readSemaphore(node mq.NodeID) chan struct{} {
 		c.readSemaphores[node] = make(chan struct{}, transfersMax)
 	}
 	return c.readSemaphores[node]
-}
-
-func appendPosition(b []byte, pos streamlog.Position) []byte {
-	for _, v := range [...]uint64{pos.Segment.First, pos.Segment.Term, pos.Segment.Index, uint64(pos.Byte)} {
-		b = fields.AppendUint(b, v)
-	}
-	return b
-}
-
-func readPosition(p *fields.Reader, id mq.QueueID) streamlog.Position {
-	segment := chunk.SegmentID{Stream: uint64(id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
-	return streamlog.Position{Segment: segment, Byte: int64(p.UpTo(1 << 62))}
 }

@@ -10,8 +10,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/stream/streamlog"
 	"warren/internal/budget"
-	"warren/internal/fields"
-	"warren/mq"
 	"warren/mq/chunk"
 )
 
@@ -43,69 +41,82 @@ func (s *server) init(replicas Replicas, account *budget.Account, log *slog.Logg
 	s.requestSem, s.readSem = make(chan struct{}, requestsMax), make(chan struct{}, readsMax)
 }
 
-// Serve responds to a peer.CallStreamRead. It does not block.
-func (c *Client) Serve(req peer.Request, p *fields.Reader) {
+// Register adds the handlers for the cursors of other nodes.
+func (c *Client) Register(t *peer.Handlers) {
 	s := &c.server
-	op, r, id := p.Byte(), s.replicas(mq.GroupID(p.Uint())), mq.QueueID(p.Uint())
-	var target streamlog.Target
-	var pos streamlog.Position
-	if op == opSeek {
-		target = streamlog.Target{Offset: p.Uint(), TimeMs: p.Int()}
-	} else if op != opExtent {
-		pos = readPosition(p, id)
-	}
-	switch {
-	case p.Err() != nil:
-		req.Fail(peer.ErrFrame)
-	case r == nil:
-		req.Fail(streamlog.ErrClosed)
-	case op == opExtent:
-		extent := r.Extent(id)
-		req.OK(fields.AppendInt(fields.AppendUint(fields.AppendUint([]byte{statusOK}, extent.First), extent.Next), extent.LastMs))
-	case op == opVerify:
-		s.verifySegment(r, pos.Segment)
-		req.OK([]byte{statusOK})
-	case op == opSeek:
-		s.serveAsync(req, func(ctx context.Context) error { return s.serveSeek(ctx, req, r, id, target) })
-	case op == opPoll:
-		s.serveAsync(req, func(ctx context.Context) error { return s.serveRead(ctx, req, r, pos, pollBytes) })
-	case op == opRead:
-		s.serveAsync(req, func(ctx context.Context) error { return s.serveRead(ctx, req, r, pos, readBytes) })
-	default:
-		req.Fail(peer.ErrFrame)
-	}
+	t.Add(extentCall, s.withReplica(s.serveExtent))
+	t.Add(verifyCall, s.withReplica(s.serveVerify))
+	t.Add(seekCall, s.withReplica(s.mayWait(s.serveSeek)))
+	t.Add(pollCall, s.withReplica(s.mayWait(s.readsUpTo(pollBytes))))
+	t.Add(readCall, s.withReplica(s.mayWait(s.readsUpTo(readBytes))))
 }
 
-// serveAsync serves a request that may wait. serve responds unless it returns an error.
-func (s *server) serveAsync(req peer.Request, serve func(context.Context) error) {
-	select {
-	case s.requestSem <- struct{}{}:
-	default:
-		req.TryAgain()
-		return
-	}
-	go func() {
-		defer func() { <-s.requestSem }()
-		ctx, cancel := context.WithTimeout(context.Background(), pollTimeout)
-		defer cancel()
-		switch err := serve(ctx); {
-		case err == nil:
-		case errors.Is(err, context.DeadlineExceeded):
-			req.OK([]byte{statusIdle})
-		case errors.Is(err, streamlog.ErrSeek):
-			req.OK([]byte{statusSeek})
-		default:
-			req.Fail(err)
+type handler = func(peer.Request, *streamlog.Replica, request)
+
+// waitingHandler responds unless it returns an error.
+type waitingHandler = func(context.Context, peer.Request, *streamlog.Replica, request) error
+
+func (s *server) withReplica(serve handler) func(peer.Request, request) {
+	return func(req peer.Request, q request) {
+		r := s.replicas(q.group)
+		if r == nil {
+			req.Fail(streamlog.ErrClosed)
+			return
 		}
-	}()
+		serve(req, r, q)
+	}
 }
 
-func (s *server) serveSeek(ctx context.Context, req peer.Request, r *streamlog.Replica, id mq.QueueID, t streamlog.Target) error {
-	pos, h, err := r.Seek(ctx, id, t)
+func (*server) serveExtent(req peer.Request, r *streamlog.Replica, q request) {
+	req.OK(extentCall, response[streamlog.Extent]{result: r.Extent(q.stream)})
+}
+
+func (s *server) serveVerify(req peer.Request, r *streamlog.Replica, q request) {
+	s.verifySegment(r, q.position.Segment)
+	req.OK(verifyCall, response[struct{}]{})
+}
+
+// mayWait returns a handler that runs serve on a goroutine of its own.
+func (s *server) mayWait(serve waitingHandler) handler {
+	return func(req peer.Request, r *streamlog.Replica, q request) {
+		select {
+		case s.requestSem <- struct{}{}:
+		default:
+			req.TryAgain()
+			return
+		}
+
+		go func() {
+			defer func() { <-s.requestSem }()
+			ctx, cancel := context.WithTimeout(context.Background(), pollTimeout)
+			defer cancel()
+
+			// A response without a result is the same for all calls.
+			switch err := serve(ctx, req, r, q); {
+			case err == nil:
+			case errors.Is(err, context.DeadlineExceeded):
+				req.OK(pollCall, response[piece]{status: statusIdle})
+			case errors.Is(err, streamlog.ErrSeek):
+				req.OK(pollCall, response[piece]{status: statusSeek})
+			default:
+				req.Fail(err)
+			}
+		}()
+	}
+}
+
+func (*server) serveSeek(ctx context.Context, req peer.Request, r *streamlog.Replica, q request) error {
+	pos, h, err := r.Seek(ctx, q.stream, q.target)
 	if err == nil {
-		req.OK(fields.AppendUint(appendPosition([]byte{statusOK}, pos), h.First))
+		req.OK(seekCall, response[found]{result: found{position: pos, first: h.First}})
 	}
 	return err
+}
+
+func (s *server) readsUpTo(limit int64) waitingHandler {
+	return func(ctx context.Context, req peer.Request, r *streamlog.Replica, q request) error {
+		return s.serveRead(ctx, req, r, q.position, limit)
+	}
 }
 
 func (s *server) serveRead(ctx context.Context, req peer.Request, r *streamlog.Replica, pos streamlog.Position, limit int64) error {
@@ -118,10 +129,11 @@ func (s *server) serveRead(ctx context.Context, req peer.Request, r *streamlog.R
 	n, pool := int(min(available, limit)), req.Lane.Buffers()
 	s.account.Add(int64(n)) // do not wait for memory, or the cursors of two nodes could deadlock
 	defer s.account.Release(int64(n))
-	b := fields.AppendUint(append(pool.Get(n+16), statusOK), uint64(available)-uint64(n))
+
+	b := pool.Get(n)[:n]
 	defer pool.Put(b)
-	if err = readFull(ctx, r, pos, b[len(b):len(b)+n]); err == nil {
-		req.OK(b[:len(b)+n])
+	if err = readFull(ctx, r, pos, b); err == nil {
+		req.OK(readCall, response[piece]{result: piece{remaining: uint64(available) - uint64(n), data: b}})
 	}
 	return err
 }

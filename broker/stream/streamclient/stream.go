@@ -13,7 +13,6 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -101,12 +100,7 @@ func (s *Stream) queryLeader(ctx context.Context, name string) (streamlog.Respon
 	if err := s.client.Outboxes.AwaitResults(ctx, s.queue.Group); err != nil {
 		return streamlog.Response{}, err
 	}
-	request := streamlog.Query{Name: name}.Append(fields.AppendUint(nil, uint64(s.queue.ID)))
-	response, err := s.client.Peers.CallLeader(ctx, peer.CallStream, s.queue.Group, request)
-	if err != nil {
-		return streamlog.Response{}, err
-	}
-	return streamlog.ParseResponse(response)
+	return streamlog.CallQuery.Send(ctx, s.client.Peers.ToQueue(s.queue.ID, peer.In(s.queue.Group), nil), name)
 }
 
 func (s *Stream) query(ctx context.Context, access mq.StreamAccess, name string) (streamlog.Response, error) {

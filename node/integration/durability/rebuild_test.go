@@ -2,7 +2,6 @@ package durability
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"os"
 	"path/filepath"
@@ -189,7 +188,7 @@ func TestGroupIsOpenedOnce(t *testing.T) {
 		}
 		group := one.Groups.Get(1)
 		one.Groups.Close(t.Context())
-		if _, err := one.Groups.OnApplied(t.Context(), "", binary.BigEndian.AppendUint64(nil, group.ID())); err == nil {
+		if _, err := one.Groups.OnApplied(t.Context(), "", group.ID()); err == nil {
 			t.Error("a closed replica reported its applied index")
 		}
 	})

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"encoding/binary"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"warren/node"
 	"warren/node/groups"
 	"warren/node/nodetest"
-	"warren/node/peers"
 )
 
 // countLedGroups returns how many of the first three queue groups a node leads.
@@ -66,11 +64,11 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 		var lagging atomic.Bool
 		lagging.Store(true)
 		two := nodetest.StartWith(t, nodetest.JoinConfig(t, "two", one), func(n *node.Parts) {
-			n.Cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-				if binary.BigEndian.Uint64(req) == uint64(groups.Metadata) && lagging.Load() {
-					return make([]byte, 8), nil
+			groups.AppliedCall.Handle(n.Cluster, func(ctx context.Context, from string, gid uint64) (uint64, error) {
+				if gid == uint64(groups.Metadata) && lagging.Load() {
+					return 0, nil
 				}
-				return n.Groups.OnApplied(ctx, from, req)
+				return n.Groups.OnApplied(ctx, from, gid)
 			})
 		})
 		nodetest.Await(t, "node two to vote in both groups, and node one to have led them for the hold-down time", func() bool {

@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/mq"
 	"warren/node"
 	"warren/node/groups"
@@ -32,11 +34,11 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*nodetest.Node, laggingID 
 	startNode := func(cfg settings.Config) *nodetest.Node {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
 		return nodetest.StartWith(t, cfg, func(n *node.Parts) {
-			n.Cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
+			groups.AppliedCall.Handle(n.Cluster, func(ctx context.Context, from string, gid uint64) (uint64, error) {
 				if id := laggingID.Load(); id == n.Cluster.ID() || id == allNodes {
-					return make([]byte, 8), nil
+					return 0, nil
 				}
-				return n.Groups.OnApplied(ctx, from, req)
+				return n.Groups.OnApplied(ctx, from, gid)
 			})
 		}).AwaitReady()
 	}
@@ -96,7 +98,7 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 		if err := remainingNode.Broker.Operator().ForgetNode(t.Context(), mq.NodeID(leavingNode.Cluster.ID())); err != nil {
 			t.Fatal(err)
 		}
-		if expelled, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leavingNode.Cluster, remainingNode.Cluster.ID(), struct{}{}); expelled || err != nil {
+		if expelled, err := remote.JSON[struct{}, bool](peers.Expelled).Send(t.Context(), rpc.To(leavingNode.Cluster, remainingNode.Cluster.ID()), struct{}{}); expelled || err != nil {
 			t.Errorf("expelled = %v, %v; want false", expelled, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
