@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -119,20 +118,6 @@ type ConnectionTLS struct {
 	Issuer      *string `json:"peer_cert_issuer"`
 	Validity    *string `json:"peer_cert_validity"`
 	Serial      *string `json:"peer_cert_serial_number"`
-}
-
-// ShownConnection is a Connection as the HTTP API and ctl list it, with RabbitMQ's additional fields.
-type ShownConnection struct {
-	Connection
-	UserWhoPerformedAction string `json:"user_who_performed_action"`
-	Type                   string `json:"type"`
-}
-
-// Show converts the connection to the form used in listings.
-func (c *Connection) Show() ShownConnection {
-	shown := ShownConnection{Connection: *c, UserWhoPerformedAction: c.User, Type: "network"}
-	shown.Protocol = cmp.Or(c.Protocol, "AMQP 0-9-1")
-	return shown
 }
 
 // reasonBytesMax limits the reason sent to a client, so that it fits an AMQP short string together with the

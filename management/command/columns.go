@@ -1,11 +1,10 @@
 package command
 
 import (
-	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"warren/management/api"
+	"warren/management/column"
 )
 
 // Term is a column, key or option with its description.
@@ -70,92 +69,17 @@ func connectionTLSColumns() []string {
 
 func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
-// fakeErlangPID returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like an
-// Erlang process ID, the result contains no spaces.
-func fakeErlangPID(node, connection string, channel uint16) string {
-	return fmt.Sprintf("<%s.%d.%d>", node, crc32.ChecksumIEEE([]byte(connection)), channel)
+// termsOf returns the columns of a table that ctl offers, apart from some.
+func termsOf[T any](t column.Table[T], except ...string) (terms []Term) {
+	for _, c := range t.Columns {
+		if c.Help != "" && !slices.Contains(except, c.Name) {
+			terms = append(terms, Term{c.Name, c.Help})
+		}
+	}
+	return terms
 }
 
-func queueColumns() []Term {
-	return []Term{
-		{"vhost", "Vhost name"},
-		{"messages_ready", "Messages waiting for delivery"},
-		{"messages_unacknowledged", "Messages delivered but not yet acknowledged"},
-		{"consumers", "Number of consumers"},
-		{"durable", "Whether the queue survives restarts"},
-		{"auto_delete", "Whether the queue is deleted when its last consumer leaves"},
-		{"exclusive", "Whether the queue belongs to one connection"},
-		{"arguments", "Queue arguments"},
-		{"policy", "Policy that applies"},
-		{"operator_policy", "Operator policy that applies"},
-		{"effective_policy_definition", "Combined definition of the policy and the operator policy"},
-		{"type", "Declared queue type: classic, quorum or stream"},
-		{"group", "Raft group; empty if the queue is not replicated"},
-		{"leader", "Node that leads the queue"},
-		{"state", "running, or down if the leader does not respond"},
-		{"paused", "Whether deliveries are paused"},
-		{"changing", "Whether the queue still accepts an old declaration; see change_queue"},
-		{"old_declaration_used", "When a client last used an old declaration since the change, in UTC, or never"},
-		{"blocked", "Why publishes to the queue wait: disk or quota; otherwise empty"},
-		{"pid", "Same as the 'leader' column"},
-		{"members", "Nodes that hold a replica"},
-		{"online", "Members that are up"},
-		{"messages_persistent", "Messages stored on disk"},
-		{"messages_ram", "Messages whose body is in memory"},
-		{"messages_ready_ram", "Ready messages whose body is in memory"},
-		{"messages_unacknowledged_ram", "Unacknowledged messages whose body is in memory"},
-		{"message_bytes", "Total size of the messages"},
-		{"message_bytes_ready", "Size of the ready messages"},
-		{"message_bytes_unacknowledged", "Size of the unacknowledged messages"},
-		{"message_bytes_ram", "Size of the messages in memory"},
-		{"message_bytes_persistent", "Size of the messages stored on disk"},
-		{"memory", "Memory used by the queue, in bytes"},
-		{"consumer_capacity", "Fraction of the time in which consumers could accept a message"},
-		{"consumer_utilisation", "Same as consumer_capacity"},
-		{"head_message_timestamp", "Timestamp property of the first message"},
-		{"idle_since", "Time at which the queue became idle"},
-		{"oldest_message_age", "Seconds since the oldest message entered the queue"},
-		{"oldest_message_age_lower_bound", "Whether that message may be older than reported"},
-		{"backlog_trend", "growing, draining or steady, over the last minute"},
-		{"backlog_rate", "Change in the number of messages per second"},
-		{"time_to_empty", "Seconds until a draining queue is empty"},
-	}
-}
-
-func connectionColumns() []Term {
-	return []Term{
-		{"pid", "Connection identifier, for close_connection"},
-		{"name", "Connection name (client and server addresses), for close_connection"},
-		{"user_provided_name", "Connection name set by the client"},
-		{"vhost", "Vhost name"},
-		{"node", "Node that the client is connected to"},
-		{"channels", "Number of open channels"},
-		{"host", "Server address"},
-		{"port", "Server port"},
-		{"ssl", "Whether the connection uses TLS"},
-		{"protocol", "Protocol and version"},
-		{"auth_mechanism", "SASL mechanism of the login"},
-		{"channel_max", "Negotiated maximum number of channels"},
-		{"frame_max", "Negotiated maximum frame size, in bytes"},
-		{"timeout", "Negotiated heartbeat timeout, in seconds"},
-		{"connected_at", "Time of connection, in Unix milliseconds"},
-		{"recv_oct", "Bytes received"},
-		{"send_oct", "Bytes sent"},
-		{"client_properties", "Properties sent by the client"},
-	}
-}
-
-func channelColumns() []Term {
-	return []Term{
-		{"connection", "Connection name"},
-		{"name", "Connection name and channel number"},
-		{"number", "Channel number"},
-		{"vhost", "Vhost name"},
-		{"node", "Node that the client is connected to"},
-		{"transactional", "Whether the channel uses transactions"},
-		{"confirm", "Whether the channel uses publisher confirms"},
-		{"messages_unconfirmed", "Messages published but not yet confirmed"},
-		{"prefetch_count", "Prefetch limit for new consumers; 0 is unlimited"},
-		{"global_prefetch_count", "Prefetch limit of the channel; 0 is unlimited"},
-	}
+// connectionColumns returns the columns that the lists of single protocols share, apart from some.
+func connectionColumns(except ...string) []Term {
+	return termsOf(column.Connections, append(except, "user", "peer_host", "peer_port", "state", "container_id", "client_id")...)
 }

@@ -3,13 +3,13 @@ package command
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"warren/management/api"
+	"warren/management/column"
 	"warren/mq"
 )
 
@@ -56,13 +56,8 @@ func connectionCommands() []Command {
 			Examples: []string{"list_connections name user node channels"},
 			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listConnections),
-			Columns: []Term{
-				{"user", "User name"},
-				{"peer_host", "Client address"},
-				{"peer_port", "Client port"},
-				{"state", "Connection state, such as running or blocked"},
-			},
-			Optional: append(connectionColumns(), Term{"container_id", "Container ID of an AMQP 1.0 client"}, Term{"client_id", "Client ID of an MQTT client"}),
+			Columns:  termsOf(column.Connections)[:4],
+			Optional: termsOf(column.Connections)[4:],
 			Empty:    slices.Concat(connectionNumericColumns(), connectionTLSColumns()),
 			Banner:   bannerf("Listing connections ..."),
 		},
@@ -72,13 +67,8 @@ func connectionCommands() []Command {
 			Examples: []string{"list_channels name prefetch_count messages_unacknowledged"},
 			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listChannels),
-			Columns: []Term{
-				{"pid", "Channel identifier"},
-				{"user", "User name"},
-				{"consumer_count", "Consumers on the channel"},
-				{"messages_unacknowledged", "Messages delivered but not yet acknowledged"},
-			},
-			Optional: channelColumns(),
+			Columns:  termsOf(column.Channels)[:4],
+			Optional: termsOf(column.Channels)[4:],
 			Empty:    channelNumericColumns(),
 			Banner:   bannerf("Listing channels ..."),
 		},
@@ -88,17 +78,9 @@ func connectionCommands() []Command {
 			Examples: []string{"list_consumers queue_name consumer_tag active"},
 			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listConsumers, requireVHost),
-			Columns: []Term{
-				{"queue_name", "Queue name"},
-				{"channel_pid", "Channel identifier, as in list_channels"},
-				{"consumer_tag", "Consumer tag"},
-				{"ack_required", "Whether the consumer acknowledges messages manually"},
-				{"prefetch_count", "Prefetch limit; 0 is unlimited"},
-				{"active", "False while another consumer is the single active consumer"},
-				{"arguments", "Consumer arguments"},
-			},
-			Empty:  []string{"activity_status"},
-			Banner: bannerf("Listing consumers in vhost %s ...", vhostName),
+			Columns:  termsOf(column.Consumers),
+			Empty:    []string{"activity_status"},
+			Banner:   bannerf("Listing consumers in vhost %s ...", vhostName),
 		},
 	}
 }
@@ -149,21 +131,6 @@ func closeOptions() []Option {
 	}
 }
 
-// channelName returns a channel's name in RabbitMQ's format.
-func channelName(connection string, number uint16) string {
-	return fmt.Sprintf("%s (%d)", connection, number)
-}
-
-// structToRow converts a struct to a row, using its JSON field names.
-func structToRow(v any) (api.Row, error) {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return nil, err
-	}
-	row := api.Row{}
-	return row, json.Unmarshal(b, &row)
-}
-
 func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 	if err := t.clients.CheckChannelList(); err != nil {
 		return r, api.Refused(api.ExitUnavailable, "%v", err)
@@ -171,11 +138,7 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	for _, x := range t.clients.Channels(ctx) {
-		row, err := structToRow(x)
-		if err != nil {
-			return r, err
-		}
-		row["pid"], row["name"] = fakeErlangPID(x.Node, x.Connection, x.Number), channelName(x.Connection, x.Number)
+		row := column.Channels.Row(&x)
 		t.fillMissingColumns(row, channelNumericColumns())
 		t.addRow(&r, row)
 	}
@@ -192,12 +155,7 @@ func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) 
 	consumers := t.clients.Consumers(ctx, t.VHost, "")
 	slices.SortStableFunc(consumers, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
 	for _, x := range consumers {
-		row, err := structToRow(x)
-		if err != nil {
-			return r, err
-		}
-		row["channel_pid"] = fakeErlangPID(x.Node, x.Connection, x.Channel)
-		t.addRow(&r, row)
+		t.addRow(&r, column.Consumers.Row(column.Consumer{Consumer: &x}))
 	}
 	return r, nil
 }
@@ -210,27 +168,19 @@ func (t clientTask) fetchConnections(ctx context.Context, name string) []api.Con
 }
 
 func (t clientTask) listConnections(ctx context.Context) (api.Reply, error) {
-	return t.listConnectionsOf(ctx, "", func(api.Row) {})
+	return t.listConnectionsOf(ctx, "", func(api.Row, *api.Connection) {})
 }
 
 // listConnectionsOf lists the connections whose protocol's name contains a text. addColumns completes each row.
-func (t clientTask) listConnectionsOf(ctx context.Context, protocol string, addColumns func(api.Row)) (r api.Reply, err error) {
+func (t clientTask) listConnectionsOf(ctx context.Context, protocol string, addColumns func(api.Row, *api.Connection)) (r api.Reply, err error) {
 	for _, x := range t.fetchConnections(ctx, "") {
-		b, err := json.Marshal(x.Show())
-		if err != nil {
-			return r, err
-		}
-		row := api.Row{}
-		if err := json.Unmarshal(b, &row); err != nil {
-			return r, err
-		}
-		name, _ := row["protocol"].(string)
-		if !strings.Contains(name, protocol) {
+		if !strings.Contains(column.Protocol(&x), protocol) {
 			continue
 		}
-		row["pid"] = fakeErlangPID(x.Node, x.Name, 0)
+
+		row := column.Connections.Row(&x)
 		t.fillMissingColumns(row, connectionNumericColumns())
-		addColumns(row)
+		addColumns(row, &x)
 		t.addRow(&r, row)
 	}
 	return r, nil
@@ -239,7 +189,7 @@ func (t clientTask) listConnectionsOf(ctx context.Context, protocol string, addC
 func (t clientTask) closeConnection(ctx context.Context) (api.Reply, error) {
 	matches := t.fetchConnections(ctx, t.arg(0))
 	if len(matches) == 0 {
-		matches = slices.DeleteFunc(t.fetchConnections(ctx, ""), func(x api.Connection) bool { return fakeErlangPID(x.Node, x.Name, 0) != t.arg(0) })
+		matches = slices.DeleteFunc(t.fetchConnections(ctx, ""), func(x api.Connection) bool { return column.ErlangPID(x.Node, x.Name, 0) != t.arg(0) })
 	}
 	if len(matches) == 0 || !t.clients.CloseConnection(ctx, matches[0], api.CloseReason(t.arg(1))) {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "there is no connection \"%s\". Use 'list_connections name' to see the names", t.arg(0))

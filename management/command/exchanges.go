@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 )
 
 func exchangeCommands() []Command {
@@ -18,16 +19,9 @@ func exchangeCommands() []Command {
 			NumArgs:   Count{0, -1},
 			AllowedTo: VHostUsers,
 			Do:        newAction((*task).listExchanges, requireVHost),
-			Columns:   []Term{{"name", "Exchange name"}, {"type", "Exchange type, such as direct or topic"}},
-			Optional: []Term{
-				{"vhost", "Vhost name"},
-				{"durable", "Whether the exchange survives restarts"},
-				{"auto_delete", "Whether the exchange is deleted when its last binding is removed"},
-				{"internal", "Whether clients are barred from publishing to it directly"},
-				{"arguments", "Exchange arguments"},
-				{"policy", "Policy that applies"},
-			},
-			Banner: bannerf("Listing exchanges for vhost %s ...", vhostName),
+			Columns:   termsOf(column.Exchanges)[:2],
+			Optional:  termsOf(column.Exchanges)[2:],
+			Banner:    bannerf("Listing exchanges for vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_bindings", Group: GroupQueues, Args: "[<column> ...]",
@@ -36,42 +30,23 @@ func exchangeCommands() []Command {
 			NumArgs:   Count{0, -1},
 			AllowedTo: VHostUsers,
 			Do:        newAction((*task).listBindings, requireVHost),
-			Columns: []Term{
-				{"source_name", "Source exchange; empty for the default exchange"},
-				{"source_kind", "Always exchange"},
-				{"destination_name", "Destination queue or exchange"},
-				{"destination_kind", "queue or exchange"},
-				{"routing_key", "Binding key"},
-				{"arguments", "Binding arguments"},
-			},
-			Optional: []Term{{"vhost", "Vhost name"}},
-			Banner:   bannerf("Listing bindings for vhost %s...", vhostName),
+			Columns:   termsOf(column.Bindings)[:6],
+			Optional:  termsOf(column.Bindings)[6:],
+			Banner:    bannerf("Listing bindings for vhost %s...", vhostName),
 		},
 	}
 }
 
 func (t *task) listExchanges(context.Context) (r api.Reply, err error) {
 	for x := range t.view.EachExchange(t.VHost) {
-		t.addRow(&r, api.Row{
-			"name": x.Name, "vhost": x.VHost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
-			"internal": x.Internal, "arguments": api.ArgumentList(x.Args), "policy": policyName(x.Policy()),
-		})
+		t.addRow(&r, column.Exchanges.Row(x))
 	}
 	return r, nil
 }
 
 // listBindings lists the bindings of a vhost, starting with the implicit ones of the default exchange.
 func (t *task) listBindings(context.Context) (r api.Reply, err error) {
-	row := func(b *meta.Binding) api.Row {
-		kind := "queue"
-		if b.ToExchange {
-			kind = "exchange"
-		}
-		return api.Row{
-			"vhost": b.VHost, "source_name": b.Source, "source_kind": "exchange", "destination_name": b.Destination,
-			"destination_kind": kind, "routing_key": b.Key, "arguments": api.ArgumentList(b.Args),
-		}
-	}
+	row := func(b *meta.Binding) api.Row { return column.Bindings.Row(column.Binding{Binding: b}) }
 	for q := range t.view.EachQueue(t.VHost) {
 		t.addRow(&r, row(&meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name}))
 	}

@@ -44,7 +44,7 @@ func mqttCommands() []Command {
 				{"clean_sess", "Whether the client asked for a new session"}, {"will_msg", "Whether the client has set a will"},
 				{"prefetch", "Limit on unacknowledged deliveries"}, {"messages_unacknowledged", "Deliveries that await the client's acknowledgement"},
 				{"messages_unconfirmed", "Publishes that await the server's acknowledgement"},
-			}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return c.Name == "name" })),
+			}, connectionColumns("name")),
 			Empty:  append(connectionTextColumns(), "exchange", "ssl_login_name", "retainer_pid"),
 			Banner: bannerf("Listing MQTT connections ..."),
 		},
@@ -96,11 +96,10 @@ func mqttCommands() []Command {
 
 func (t clientTask) listMQTTConnections(ctx context.Context) (api.Reply, error) {
 	channels := t.channelsByConnection(ctx)
-	return t.listConnectionsOf(ctx, "MQTT", func(row api.Row) {
-		row["conn_name"], row["connection_state"], row["connection"] = row["name"], row["state"], row["pid"]
-		row["clean_sess"], row["will_msg"] = row["clean_sess"] == true, row["will_msg"] == true // the API omits false
-		name, _ := row["name"].(string)
-		ch := channels[name]
+	return t.listConnectionsOf(ctx, "MQTT", func(row api.Row, c *api.Connection) {
+		row["conn_name"], row["connection_state"], row["connection"] = c.Name, c.State, row["pid"]
+		row["clean_sess"], row["will_msg"] = c.CleanStart, c.HasWill
+		ch := channels[c.Name]
 		row["prefetch"], row["messages_unacknowledged"], row["messages_unconfirmed"] = ch.Prefetch, ch.Unacked, ch.Unconfirmed
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/role"
 )
 
@@ -45,7 +46,7 @@ func permissionCommands() []Command {
 			Help:      "List the permissions in a vhost",
 			AllowedTo: VHostAdministrators,
 			Do:        newAction(userTask.listPermissions, requireVHost),
-			Columns:   permissionColumns(Term{"user", "User name"}),
+			Columns:   termsOf(column.Permissions, "vhost"),
 			Banner:    bannerf(`Listing permissions for vhost "%s" ...`, vhostName),
 		},
 		{
@@ -54,7 +55,7 @@ func permissionCommands() []Command {
 			Examples: []string{"list_user_permissions app"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.listUserPermissions, requireUserArg),
-			Columns:  permissionColumns(Term{"vhost", "Vhost name"}),
+			Columns:  termsOf(column.Permissions, "user"),
 			Banner:   bannerf(`Listing permissions for user "%s" ...`, bannerArg(0)),
 		},
 	}
@@ -93,7 +94,7 @@ func topicPermissionCommands() []Command {
 			Help:      "List the topic permissions in a vhost",
 			AllowedTo: VHostAdministrators,
 			Do:        newAction(userTask.listTopicPermissions, requireVHost),
-			Columns:   topicPermissionColumns(Term{"user", "User name"}),
+			Columns:   termsOf(column.TopicPermissions, "vhost"),
 			Banner:    bannerf(`Listing topic permissions for vhost "%s" ...`, vhostName),
 		},
 		{
@@ -102,7 +103,7 @@ func topicPermissionCommands() []Command {
 			Examples: []string{"list_user_topic_permissions app"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.listUserTopicPermissions, requireUserArg),
-			Columns:  topicPermissionColumns(Term{"vhost", "Vhost name"}),
+			Columns:  termsOf(column.TopicPermissions, "user"),
 			Banner:   bannerf(`Listing topic permissions for user "%s" ...`, bannerArg(0)),
 		},
 	}
@@ -126,14 +127,10 @@ func (t userTask) clearPermissions(ctx context.Context) (api.Reply, error) {
 	return t.commitChange(ctx, meta.PermissionClear{User: t.arg(0), VHost: t.VHost})
 }
 
-func permissionRow(p *meta.Permission) api.Row {
-	return api.Row{"user": p.User, "vhost": p.VHost, "configure": p.Configure, "write": p.Write, "read": p.Read}
-}
-
 func (t userTask) listPermissions(context.Context) (r api.Reply, err error) {
 	for p := range t.view.Permissions() {
 		if p.VHost == t.VHost {
-			r.Rows = append(r.Rows, permissionRow(p))
+			r.Rows = append(r.Rows, column.Permissions.Row(p))
 		}
 	}
 	return r, nil
@@ -142,7 +139,7 @@ func (t userTask) listPermissions(context.Context) (r api.Reply, err error) {
 func (t userTask) listUserPermissions(context.Context) (r api.Reply, err error) {
 	for p := range t.view.Permissions() {
 		if p.User == t.arg(0) {
-			r.Rows = append(r.Rows, permissionRow(p))
+			r.Rows = append(r.Rows, column.Permissions.Row(p))
 		}
 	}
 	return r, nil
@@ -156,14 +153,10 @@ func (t userTask) clearTopicPermissions(ctx context.Context) (api.Reply, error) 
 	return t.commitChange(ctx, meta.TopicPermissionClear{User: t.arg(0), VHost: t.VHost, Exchange: t.arg(1), All: len(t.Args) == 1})
 }
 
-func topicPermissionRow(p *meta.TopicPermission) api.Row {
-	return api.Row{"user": p.User, "vhost": p.VHost, "exchange": p.Exchange, "write": p.Write, "read": p.Read}
-}
-
 func (t userTask) listTopicPermissions(context.Context) (r api.Reply, err error) {
 	for p := range t.view.TopicPermissions() {
 		if p.VHost == t.VHost {
-			r.Rows = append(r.Rows, topicPermissionRow(p))
+			r.Rows = append(r.Rows, column.TopicPermissions.Row(p))
 		}
 	}
 	return r, nil
@@ -172,28 +165,10 @@ func (t userTask) listTopicPermissions(context.Context) (r api.Reply, err error)
 func (t userTask) listUserTopicPermissions(context.Context) (r api.Reply, err error) {
 	for p := range t.view.TopicPermissions() {
 		if p.User == t.arg(0) {
-			r.Rows = append(r.Rows, topicPermissionRow(p))
+			r.Rows = append(r.Rows, column.TopicPermissions.Row(p))
 		}
 	}
 	return r, nil
-}
-
-func permissionColumns(first Term) []Term {
-	return []Term{
-		first,
-		{"configure", "Pattern of the names that the user may declare and delete"},
-		{"write", "Pattern of the names that the user may publish to"},
-		{"read", "Pattern of the names that the user may consume from"},
-	}
-}
-
-func topicPermissionColumns(first Term) []Term {
-	return []Term{
-		first,
-		{"exchange", "Topic exchange"},
-		{"write", "Pattern of the routing keys that the user may publish with"},
-		{"read", "Pattern of the routing keys that the user may bind with"},
-	}
 }
 
 // requireMayChangeUser refuses an operator who may not change the permissions of the user in the first argument.

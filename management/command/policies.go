@@ -14,6 +14,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -59,7 +60,7 @@ func policyCommands() []Command {
 			Help:      "List the policies of a vhost",
 			AllowedTo: VHostUsers,
 			Do:        newAction((*task).listPolicies, requireVHost),
-			Columns:   policyColumns(),
+			Columns:   termsOf(column.Policies),
 			Banner:    bannerf(`Listing policies for vhost "%s" ...`, vhostName),
 		},
 		{
@@ -89,20 +90,9 @@ func policyCommands() []Command {
 			Help:      "List the operator policies of a vhost",
 			AllowedTo: VHostUsers,
 			Do:        newAction((*task).listPolicies, requireVHost),
-			Columns:   policyColumns(),
+			Columns:   termsOf(column.Policies),
 			Banner:    bannerf(`Listing operator policy overrides for vhost "%s" ...`, vhostName),
 		},
-	}
-}
-
-func policyColumns() []Term {
-	return []Term{
-		{"vhost", "Vhost name"},
-		{"name", "Policy name"},
-		{"pattern", "Regular expression for the names of queues and exchanges"},
-		{"apply-to", "Kind of object that the policy applies to"},
-		{"definition", "Keys and values, as a JSON object"},
-		{"priority", "Priority; the matching policy with the highest priority applies"},
 	}
 }
 
@@ -201,10 +191,7 @@ func (t *task) listPolicies(context.Context) (r api.Reply, err error) {
 		policies = t.view.OperatorPolicies
 	}
 	for _, p := range sortByPriority(policies(t.VHost)) {
-		r.Rows = append(r.Rows, api.Row{
-			"vhost": p.VHost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
-			"definition": string(api.Properties(p.Definition)),
-		})
+		r.Rows = append(r.Rows, column.Policies.Row(p))
 	}
 	return r, nil
 }

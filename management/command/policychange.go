@@ -11,6 +11,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -136,8 +137,8 @@ func compareQueue(old, q *meta.Queue, next *meta.View) (_ PolicyChange, isChange
 		Type:                   "queue",
 		VHost:                  q.VHost,
 		Name:                   q.Name,
-		Before:                 policyName(before),
-		After:                  policyName(after),
+		Before:                 column.PolicyName(before),
+		After:                  column.PolicyName(after),
 		Arguments:              changes,
 		DisplacesDeadLettering: displacesDeadLettering(old, q, next),
 	}, true
@@ -178,8 +179,8 @@ func compareExchange(old, x *meta.Exchange) (_ PolicyChange, isChanged bool) {
 		Type:      "exchange",
 		VHost:     x.VHost,
 		Name:      x.Name,
-		Before:    policyName(old.Policy()),
-		After:     policyName(x.Policy()),
+		Before:    column.PolicyName(old.Policy()),
+		After:     column.PolicyName(x.Policy()),
 		Arguments: changes,
 	}, len(changes) > 0
 }

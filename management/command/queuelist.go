@@ -8,6 +8,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/mq"
 )
 
@@ -88,7 +89,7 @@ func (t queueTask) newQueueList(ctx context.Context) (*queueList, error) {
 func (l *queueList) buildBatch(ctx context.Context, first int) (rows []api.Row) {
 	queues := l.queues[first:min(first+batchRows, len(l.queues))]
 	for i, q := range queues {
-		row := queueRow(q)
+		row := column.Queues.Row(q)
 		row["blocked"] = string(l.doctor.BlockCause(q))
 		row["members"], row["online"] = replicaNodes(l.view.Unfiltered(), q, l.nodeNames, l.alive)
 		rows = append(rows, row)

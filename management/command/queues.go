@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/diagnosis"
 )
 
@@ -62,8 +63,8 @@ func queueListCommands() []Command {
 			},
 			AllowedTo: VHostUsers,
 			Do:        newAction(queueTask.listQueues),
-			Columns:   []Term{{"name", "Queue name"}, {"messages", "Ready and unacknowledged messages"}},
-			Optional:  queueColumns(),
+			Columns:   termsOf(column.Queues)[:2],
+			Optional:  termsOf(column.Queues)[2:],
 			Empty: []string{"disk_reads", "disk_writes", "owner_pid", "exclusive_consumer_pid", "exclusive_consumer_tag",
 				"slave_pids", "synchronised_slave_pids", "mirror_pids", "synchronised_mirror_pids"},
 			Banner: bannerf("Listing queues for vhost %s ...", vhostName),
@@ -128,39 +129,6 @@ func (t queueTask) listRemovals(ctx context.Context) (r api.Reply, err error) {
 	return r, ctx.Err()
 }
 
-func queueRow(q *meta.Queue) api.Row {
-	kind, _ := q.Args.String("x-queue-type")
-	if kind == "" {
-		kind = "classic"
-	}
-	row := api.Row{
-		"name": q.Name, "vhost": q.VHost, "durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive,
-		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": policyName(q.Policy()), "operator_policy": policyName(q.OperatorPolicy()),
-		"effective_policy_definition": string(api.Properties(q.PolicyValues())), "paused": q.IsPaused(),
-	}
-	row["changing"], row["old_declaration_used"] = len(q.Former) > 0, formatFormerUse(q)
-	if _, local := q.Group.Local(); !local {
-		row["group"] = uint64(q.Group)
-	}
-	return row
-}
-
-// formatFormerUse returns when a client last used any former declaration of a queue, or "" if the queue has none.
-func formatFormerUse(q *meta.Queue) string {
-	var lastMs int64
-	for _, f := range q.Former {
-		lastMs = max(lastMs, f.LastUsedMs)
-	}
-
-	switch {
-	case len(q.Former) == 0:
-		return ""
-	case lastMs == 0:
-		return "never"
-	}
-	return formatTimeMs(lastMs)
-}
-
 // replicaNodes returns the nodes that have a replica of a queue, and those of them that are up.
 func replicaNodes(v *meta.View, q *meta.Queue, names map[string]string, alive map[string]bool) (all, up []string) {
 	all, up = []string{}, []string{}
@@ -175,13 +143,6 @@ func replicaNodes(v *meta.View, q *meta.Queue, names map[string]string, alive ma
 		}
 	}
 	return all, up
-}
-
-func policyName(p *meta.Policy) string {
-	if p == nil {
-		return ""
-	}
-	return p.Name
 }
 
 // addCounts adds the counts from a queue's leader to a row, and reports whether the leader responded.

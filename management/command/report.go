@@ -12,6 +12,7 @@ import (
 
 	"warren/management/api"
 	"warren/management/client"
+	"warren/management/column"
 	"warren/management/command/output"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
@@ -57,8 +58,7 @@ func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	row, err := structToRow(report)
-	return api.Reply{Rows: []api.Row{row}, Warning: t.describePastIncidents(report.Level)}, err
+	return api.Reply{Rows: []api.Row{column.Fields(report)}, Warning: t.describePastIncidents(report.Level)}, nil
 }
 
 // describePastIncidents returns "" unless an incident has ended recently.

@@ -10,6 +10,7 @@ import (
 
 	"warren/management/api"
 	"warren/management/client"
+	"warren/management/column"
 	"warren/management/command/output"
 )
 
@@ -209,6 +210,5 @@ func (t standbyTask) unpair(ctx context.Context) (api.Reply, error) {
 }
 
 func standbyReply(st api.Standby) (api.Reply, error) {
-	row, err := structToRow(st)
-	return api.Reply{Rows: []api.Row{row}}, err
+	return api.Reply{Rows: []api.Row{column.Fields(st)}}, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"warren/management/api"
 	"warren/management/client"
+	"warren/management/column"
 	"warren/management/command/output"
 	"warren/management/diagnosis"
 )
@@ -143,10 +144,7 @@ func (t nodeTask) nodeStatus(ctx context.Context) (api.Reply, error) {
 	if t.maintenance.AppStopped() {
 		st.NotReady, st.NotReadyCode = api.AppStopped, api.CodeAppStopped
 	}
-	row, err := structToRow(st)
-	if err != nil {
-		return api.Reply{}, err
-	}
+	row := column.Fields(st)
 	maps.Copy(row, t.rabbitMQStatus(&st))
 	return api.Reply{Rows: []api.Row{row}}, nil
 }

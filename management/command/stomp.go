@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"warren/management/api"
+	"warren/management/column"
 )
 
 func stompCommands() []Command {
@@ -24,20 +25,17 @@ func stompCommands() []Command {
 			{"auth_login", "User name"}, {"version", "STOMP version"}, {"implicit_connect", "Whether the client logged in without a CONNECT frame"},
 			{"peer_host", "Client address"}, {"peer_addr", "Same as peer_host"}, {"peer_port", "Client port"}, {"connection_state", "running or blocked"},
 			{"connection", "Same as pid"}, {"channel", "Channel identifier, as in list_channels"},
-		}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return c.Name == "name" || c.Name == "user_provided_name" })),
+		}, connectionColumns("name", "user_provided_name")),
 		Empty:  connectionTextColumns(),
 		Banner: bannerf("Listing STOMP connections ..."),
 	}}
 }
 
 func (t clientTask) listSTOMPConnections(ctx context.Context) (api.Reply, error) {
-	return t.listConnectionsOf(ctx, "STOMP ", func(row api.Row) {
-		protocol, _ := row["protocol"].(string)
-		_, version, _ := strings.Cut(protocol, "STOMP ")
-		node, _ := row["node"].(string)
-		name, _ := row["name"].(string)
-		row["conn_name"], row["connection_state"], row["auth_login"], row["peer_addr"] = name, row["state"], row["user"], row["peer_host"]
-		row["version"], row["connection"], row["channel"] = version, row["pid"], fakeErlangPID(node, name, 1)
-		row["implicit_connect"] = row["implicit_connect"] == true // omitted if it is false
+	return t.listConnectionsOf(ctx, "STOMP ", func(row api.Row, c *api.Connection) {
+		_, version, _ := strings.Cut(c.Protocol, "STOMP ")
+		row["conn_name"], row["connection_state"], row["auth_login"], row["peer_addr"] = c.Name, c.State, c.User, c.PeerHost
+		row["version"], row["connection"], row["channel"] = version, row["pid"], column.ErlangPID(c.Node, c.Name, 1)
+		row["implicit_connect"] = c.ImplicitConnect
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/command/output"
 )
 
@@ -86,7 +87,7 @@ func streamClientCommands() []Command {
 			Optional: slices.Concat([]Term{
 				{"user", "User name"}, {"peer_host", "Client address"}, {"peer_port", "Client port"}, {"connection_state", "running or blocked"},
 				{"heartbeat", "Same as timeout"}, {"subscriptions", "Number of subscriptions"},
-			}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return slices.Contains([]string{"name", "channels", "channel_max"}, c.Name) })),
+			}, connectionColumns("name", "channels", "channel_max")),
 			Empty: connectionTextColumns(), InJSON: []string{"node"},
 			Banner: bannerf("Listing stream connections ..."),
 		},
@@ -211,15 +212,15 @@ func (t streamTask) resetOffset(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t streamTask) listConnections(ctx context.Context) (api.Reply, error) {
-	subscriptions := map[any]int{}
+	subscriptions := map[string]int{}
 	for _, c := range t.streams.Clients(ctx, "", "") {
 		if !c.Publisher {
 			subscriptions[c.Connection]++
 		}
 	}
-	return t.listConnectionsOf(ctx, api.StreamProtocol, func(row api.Row) {
-		row["conn_name"], row["connection_state"], row["heartbeat"] = row["name"], row["state"], row["timeout"]
-		row["subscriptions"] = subscriptions[row["name"]]
+	return t.listConnectionsOf(ctx, api.StreamProtocol, func(row api.Row, c *api.Connection) {
+		row["conn_name"], row["connection_state"], row["heartbeat"] = c.Name, c.State, c.Timeout
+		row["subscriptions"] = subscriptions[c.Name]
 	})
 }
 
@@ -237,7 +238,7 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 			continue
 		}
 		row := c.Row()
-		row["connection_pid"], row["stream"], row["node"] = fakeErlangPID(c.Node, c.Connection, 0), c.Stream, c.Node
+		row["connection_pid"], row["stream"], row["node"] = column.ErlangPID(c.Node, c.Connection, 0), c.Stream, c.Node
 		row["messages_published"], row["messages_confirmed"], row["messages_errored"] = c.Published, c.Confirmed, c.Errored
 		row["messages_consumed"] = c.Consumed
 		r.Rows = append(r.Rows, row)

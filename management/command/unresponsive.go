@@ -10,6 +10,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/mq"
 )
 
@@ -39,7 +40,7 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 	for _, queues := range unresponsive {
 		for _, q := range queues {
 			if stillExists(latestView, q) {
-				row := queueRow(q)
+				row := column.Queues.Row(q)
 				row["pid"] = t.pidColumn(q.Group)
 				r.Rows = append(r.Rows, row)
 			}

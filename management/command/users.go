@@ -9,6 +9,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/management/role"
 	"warren/mq"
@@ -124,7 +125,7 @@ func userTagCommands() []Command {
 			Name: "list_users", Group: GroupUsers,
 			Help:    "List users and their tags",
 			Do:      newAction(userTask.listUsers),
-			Columns: []Term{{"user", "User name"}, {"tags", "Tags of the user"}},
+			Columns: termsOf(column.Users),
 			Banner:  bannerf("Listing users ..."),
 		},
 	}
@@ -220,12 +221,9 @@ func (t userTask) setUserTags(ctx context.Context) (api.Reply, error) {
 
 func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 	for u := range t.view.Users() {
-		r.Rows = append(r.Rows, api.Row{"user": u.Name, "tags": cloneNonNil(u.Tags)})
+		r.Rows = append(r.Rows, column.Users.Row(column.User{User: u}))
 	}
 	return r, nil
 }
-
-// cloneNonNil returns a copy of s that encodes as [] instead of null when empty.
-func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
 func requireUserArg(t *task) error { return t.requireUser(t.arg(0)) }

@@ -8,6 +8,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 )
 
@@ -79,17 +80,10 @@ func vhostLifecycleCommands() []Command {
 			Examples: []string{"list_vhosts name description tags"},
 			NumArgs:  Count{0, -1},
 			Do:       newAction((*task).listVHosts),
-			Columns:  []Term{{"name", "Vhost name"}},
-			Optional: []Term{
-				{"description", "Description"},
-				{"tags", "Tags of the vhost"},
-				{"default_queue_type", "Queue type to use if a client sets no x-queue-type"},
-				{"tracing", "Whether message tracing is on"},
-				{"protected_from_deletion", "Whether deletion protection is on"},
-				{"cluster_state", "State on each node: running or nodedown"},
-			},
-			Empty:  []string{"metadata"},
-			Banner: bannerf("Listing vhosts ..."),
+			Columns:  termsOf(column.VHosts)[:1],
+			Optional: termsOf(column.VHosts)[1:],
+			Empty:    []string{"metadata"},
+			Banner:   bannerf("Listing vhosts ..."),
 		},
 	}
 }
@@ -166,16 +160,11 @@ func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string
 	}
 	switch options[protectionOption] {
 	case "true":
-		op.Tags = append(visibleTags(op.Tags), meta.ProtectedTag)
+		op.Tags = append(column.VisibleTags(op.Tags), meta.ProtectedTag)
 	case "false":
-		op.Tags = visibleTags(op.Tags)
+		op.Tags = column.VisibleTags(op.Tags)
 	}
 	return t.commitChange(ctx, op)
-}
-
-// visibleTags returns the tags of a vhost without the one that stores its protection.
-func visibleTags(tags []string) []string {
-	return slices.DeleteFunc(cloneNonNil(tags), func(tag string) bool { return tag == meta.ProtectedTag })
 }
 
 func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
@@ -193,26 +182,24 @@ func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
 }
 
 func (t *task) listVHosts(ctx context.Context) (r api.Reply, err error) {
-	for v := range t.view.VHosts() {
-		r.Rows = append(r.Rows, api.Row{
-			"name": v.Name, "description": v.Description, "tags": visibleTags(v.Tags), "default_queue_type": v.DefaultQueueType,
-			"tracing": t.view.Tracing(v.Name), "protected_from_deletion": v.Protected(),
-		})
-	}
-	if !slices.Contains(t.Args, "cluster_state") {
-		return r, nil
-	}
-	st, err := t.status.Status(ctx, 0)
-	state := map[string]string{} // a vhost runs on each node that is up
-	for _, m := range st.Members {
-		if state[m.Name] = "nodedown"; m.Alive {
-			state[m.Name] = "running"
+	var state map[string]any // a vhost runs on each node that is up
+	if slices.Contains(t.Args, "cluster_state") {
+		st, err := t.status.Status(ctx, 0)
+		if err != nil {
+			return r, err
+		}
+		state = map[string]any{}
+		for _, m := range st.Members {
+			if state[m.Name] = "nodedown"; m.Alive {
+				state[m.Name] = "running"
+			}
 		}
 	}
-	for _, row := range r.Rows {
-		row["cluster_state"] = state
+
+	for h := range t.view.VHosts() {
+		r.Rows = append(r.Rows, column.VHosts.Row(column.VHost{VHost: h, Tracing: t.view.Tracing(h.Name), ClusterState: state}))
 	}
-	return r, err
+	return r, nil
 }
 
 func (t *task) setTracing(ctx context.Context) (api.Reply, error) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"warren/fsm/meta"
-	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -148,14 +148,7 @@ func (q *request) bindingsFromPath() (bindings []*meta.Binding) {
 func listBindingsBetween(q *request) (any, error) { return q.bindingListResponse(q.bindingsFromPath()) }
 
 func bindingObject(b *meta.Binding, hasSibling func(routingKey string) bool) object {
-	kind := "queue"
-	if b.ToExchange {
-		kind = "exchange"
-	}
-	return object{
-		"source": b.Source, "vhost": b.VHost, "destination": b.Destination, "destination_type": kind,
-		"routing_key": b.Key, "arguments": api.Object(b.Args), "properties_key": propertiesKey(b, hasSibling),
-	}
+	return column.Bindings.Object(column.Binding{Binding: b, PropertiesKey: propertiesKey(b, hasSibling)})
 }
 
 // bindingFromPath returns the binding that the path names by its properties key.

@@ -2,14 +2,12 @@ package resource
 
 import (
 	"cmp"
-	"encoding/json"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/role"
 )
 
@@ -119,22 +117,7 @@ func (q *request) disconnect(c *api.Connection) (any, error) {
 	return nil, nil
 }
 
-func connectionObject(c api.Connection) object {
-	return asObject(c.Show())
-}
-
-// asObject converts a struct to an object, using its JSON field names.
-func asObject(v any) object {
-	var o object
-	b, err := json.Marshal(v)
-	if err == nil {
-		err = json.Unmarshal(b, &o)
-	}
-	if err != nil { // only a value that is not a JSON object fails
-		return object{}
-	}
-	return o
-}
+func connectionObject(c api.Connection) object { return column.Connections.Object(&c) }
 
 func closeUserConnections(q *request) (any, error) {
 	user := q.PathValue("user")
@@ -170,14 +153,7 @@ func channelRef(c api.Channel) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectChannel, Name: c.Connection, ID: uint64(c.Number)}
 }
 
-func channelObject(c api.Channel) object {
-	o := asObject(c)
-	delete(o, "connection")
-	delete(o, "client")
-	o["name"], o["state"] = api.ChannelName(c.Connection, c.Number), "running"
-	o["connection_details"], o["user_who_performed_action"] = connectionDetails(c.Connection, c.Client), c.User
-	return o
-}
+func channelObject(c api.Channel) object { return column.Channels.Object(&c) }
 
 func showChannel(q *request) (any, error) {
 	if err := q.allClients.CheckChannelList(); err != nil {
@@ -199,19 +175,6 @@ func showChannel(q *request) (any, error) {
 		}
 	}
 	return nil, notFound()
-}
-
-// connectionDetails describes a connection inside another object: its name, the client's address (the start
-// of the name), and the client-provided name if there is one.
-func connectionDetails(name, client string) object {
-	peer, _, _ := strings.Cut(name, " -> ")
-	host, port, _ := net.SplitHostPort(peer)
-	number, _ := strconv.Atoi(port)
-	o := object{"name": name, "peer_host": host, "peer_port": number}
-	if client != "" {
-		o["user_provided_name"] = client
-	}
-	return o
 }
 
 func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
@@ -266,31 +229,7 @@ func (q *request) consumerObject(c api.Consumer, channelTrends api.Trends) objec
 	if !q.visibility().Client(c.User, c.VHost) { // a queue also lists the consumers of other users
 		c.Client, c.Unacked, channelTrends = "", nil, nil
 	}
-	queue := object{"name": c.Queue, "vhost": c.VHost}
-	if !q.canAccess(c.VHost) { // a monitoring user sees the consumer, but cannot access its queue
-		queue["out_of_reach"] = true
-	}
-	details := connectionDetails(c.Connection, c.Client)
-	delete(details, "name")
-	for key, v := range (object{
-		"connection_name": c.Connection, "name": api.ChannelName(c.Connection, c.Channel), "number": c.Channel, "node": c.Node, "user": c.User,
-	}) {
-		details[key] = v
-	}
-	o := object{
-		"consumer_tag": c.Tag, "ack_required": c.AckRequired, "prefetch_count": c.Prefetch, "active": c.Active,
-		"arguments": c.ArgumentObject(), "queue": queue, "channel_details": details,
-	}
-	if channelTrends != nil {
-		details["deliver_rate"] = channelTrends["deliver"].Rate + channelTrends["deliver_no_ack"].Rate
-	}
-	if c.Unacked != nil {
-		o["messages_unacknowledged"] = *c.Unacked
-	}
-	if c.Exclusive != nil && c.TimeoutMs != nil {
-		o["exclusive"], o["consumer_timeout"], o["activity_status"] = *c.Exclusive, *c.TimeoutMs, c.Status
-	}
-	return o
+	return column.Consumers.Object(column.Consumer{Consumer: &c, OutOfReach: !q.canAccess(c.VHost), ChannelTrends: channelTrends})
 }
 
 // addConsumerTags adds the tags of a queue's exclusive and single active consumer.

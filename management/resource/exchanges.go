@@ -5,6 +5,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -24,7 +25,7 @@ func exchangeRoutes() []route {
 				return nil, err
 			}
 			return objectWithStats(q, x, exchangeRef, func(x *meta.Exchange) object {
-				o := exchangeObject(x)
+				o := column.Exchanges.Object(x)
 				o["incoming"], o["outgoing"] = []object{}, []object{} // not counted by publisher and destination
 				return o
 			})
@@ -68,22 +69,11 @@ func (q *request) listExchanges(vhosts []*meta.VHost) (any, error) {
 			}
 		}
 	}
-	return listWithStats(q, exchanges, func(x *meta.Exchange) string { return x.Name }, exchangeRef, exchangeObject)
+	return listWithStats(q, exchanges, func(x *meta.Exchange) string { return x.Name }, exchangeRef, column.Exchanges.Object)
 }
 
 func exchangeRef(x *meta.Exchange) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectExchange, VHost: x.VHost, Name: x.Name}
-}
-
-func exchangeObject(x *meta.Exchange) object {
-	o := object{
-		"name": x.Name, "vhost": x.VHost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
-		"internal": x.Internal, "arguments": api.Object(x.Args), "user_who_performed_action": "",
-	}
-	if p := x.Policy(); p != nil {
-		o["policy"] = p.Name
-	}
-	return o
 }
 
 func putExchange(q *request, b *definitions.Object) (any, error) {

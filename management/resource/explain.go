@@ -5,6 +5,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/command"
 	"warren/management/definitions"
 	"warren/management/flowmap"
@@ -28,7 +29,7 @@ func explainRoutes() []route {
 func listChanges(q *request) (any, error) {
 	vhost := q.URL.Query().Get("vhost")
 	audits := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
-	return simpleList(q, audits, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
+	return simpleList(q, audits, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return column.Fields(a) })
 }
 
 // listRefusals lists denied logins and operations. The query can select a user, and exclude other vhosts.
@@ -38,7 +39,7 @@ func listRefusals(q *request) (any, error) {
 	refusals := slices.DeleteFunc(q.node.Refusals(q.ctx), func(r api.Refusal) bool {
 		return query.Has("user") && r.User != query.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost
 	})
-	return simpleList(q, refusals, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
+	return simpleList(q, refusals, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return column.Fields(r) })
 }
 
 // listAdministrators lists the users in the operator's vhosts whose permissions the operator may not change.

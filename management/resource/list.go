@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,8 +13,8 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/command"
-	"warren/management/resource/series"
 	"warren/mq"
 )
 
@@ -179,12 +180,12 @@ func parseColumns(columns string) (paths [][]string) {
 }
 
 // fieldsOf returns the fields that a list needs for its columns and its order.
-func fieldsOf(columns [][]string, sort string) series.Fields {
+func fieldsOf(columns [][]string, sort string) column.Selection {
 	if len(columns) == 0 {
 		return nil
 	}
 	sortField, _, _ := strings.Cut(cmp.Or(sort, "name"), ".")
-	fields := series.Fields{sortField: true}
+	fields := column.Selection{sortField: true}
 	for _, path := range columns {
 		fields[path[0]] = true
 	}
@@ -251,28 +252,31 @@ func selectColumns(o object, columns [][]string) object {
 
 // compareValues compares two column values. A missing value counts as zero.
 func compareValues(a, b any) int {
-	x, aIsString := a.(string)
-	y, bIsString := b.(string)
+	x, aIsString := toText(a)
+	y, bIsString := toText(b)
 	if aIsString || bIsString {
 		return cmp.Compare(x, y)
 	}
 	return cmp.Compare(toFloat(a), toFloat(b))
 }
 
+func toText(v any) (text string, ok bool) {
+	if s := reflect.ValueOf(v); s.Kind() == reflect.String {
+		return s.String(), true
+	}
+	return "", false
+}
+
 func toFloat(v any) float64 {
-	switch v := v.(type) {
-	case bool:
-		if v {
-			return 1
-		}
-	case int:
-		return float64(v)
-	case int64:
-		return float64(v)
-	case uint64:
-		return float64(v)
-	case float64:
-		return v
+	switch n := reflect.ValueOf(v); {
+	case v == true:
+		return 1
+	case n.CanInt():
+		return float64(n.Int())
+	case n.CanUint():
+		return float64(n.Uint())
+	case n.CanFloat():
+		return n.Float()
 	}
 	return 0
 }
@@ -353,8 +357,8 @@ func objectsWithStats[T any](q *request, items []T, ref func(T) api.ObjectRef, t
 	out := make([]object, len(items))
 	for i, v := range items {
 		out[i] = toObject(v)
-		series.AddSelectedTrends(out[i], trends[i], &r, q.fields)
-		series.AddPartialTotals(out[i], trends[i])
+		addSelectedTrends(out[i], trends[i], &r, q.fields)
+		addPartialTotals(out[i], trends[i])
 	}
 	return out, nil
 }

@@ -10,7 +10,6 @@ import (
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/management/openapi"
-	"warren/management/resource/series"
 	"warren/mq"
 )
 
@@ -41,7 +40,7 @@ func showOverview(q *request) (any, error) {
 		return nil, err
 	}
 	stats := object{}
-	series.AddTrends(stats, trends[0], &ranges)
+	addTrends(stats, trends[0], &ranges)
 	nodes := q.node.Status.Figures(q.ctx)
 	listeners, contexts := []object{}, []object{}
 	for i := range nodes {
@@ -64,7 +63,7 @@ func showOverview(q *request) (any, error) {
 		"default_queue_type": cmp.Or(nodes[0].DefaultQueueType, "classic"),
 		"object_totals":      q.objectTotals(scope.VHost, st.Members, nodes), "queue_totals": fieldsWithPrefix(stats, "messages"),
 	}
-	series.AddPartialTotals(o, trends[0])
+	addPartialTotals(o, trends[0])
 	if scope.VHost != "" {
 		o["vhost"] = scope.VHost
 	}

@@ -8,7 +8,6 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/managementtest"
-	"warren/management/resource/series"
 )
 
 func TestOverviewConfiguredLabels(t *testing.T) {
@@ -51,11 +50,11 @@ func TestUnknownTotalsOmitted(t *testing.T) {
 func TestFormerLeaderCountsOmitted(t *testing.T) {
 	formerLeaderTrends := api.Trends{"messages_ready": {Doubt: api.Doubt{Now: api.NoLeader}}}
 	o := object{}
-	series.AddTrends(o, formerLeaderTrends, &api.Ranges{})
+	addTrends(o, formerLeaderTrends, &api.Ranges{})
 	if o["messages_ready"] != nil || o["messages"] != nil {
 		t.Errorf("queue without a leader = %v, want no message counts", o)
 	}
-	series.AddTrends(o, formerLeaderTrends.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
+	addTrends(o, formerLeaderTrends.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
 	if o["messages"] != int64(7) {
 		t.Errorf("queue with the leader's report = %v, want 7 messages", o)
 	}

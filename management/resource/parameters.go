@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/jsonnumber"
+	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -67,7 +68,7 @@ func (q *request) listParameters(vhosts []*meta.VHost, component string) (any, e
 }
 
 func policyParameterObject(p *meta.Policy) object {
-	value := policyObject(p)
+	value := column.Policies.Object(p)
 	delete(value, "vhost")
 	delete(value, "name")
 	return object{"component": definitions.PolicyComponent, "vhost": p.VHost, "name": p.Name, "value": value}

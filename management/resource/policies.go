@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"warren/fsm/meta"
-	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 )
 
@@ -23,7 +23,7 @@ func policyRoutes() []route {
 			if p == nil {
 				return nil, notFound()
 			}
-			return objectResponse(q, policyObject(p))
+			return objectResponse(q, column.Policies.Object(p))
 		}
 	}
 	put := func(isOperator bool) func(*request) (any, error) {
@@ -60,14 +60,7 @@ func (q *request) listPolicies(vhosts []*meta.VHost, isOperator bool) (any, erro
 			selected = append(selected, p)
 		}
 	}
-	return simpleList(q, selected, func(p *meta.Policy) string { return p.Name }, policyObject)
-}
-
-func policyObject(p *meta.Policy) object {
-	return object{
-		"vhost": p.VHost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
-		"definition": api.Properties(definitions.GivenDefinition(p)),
-	}
+	return simpleList(q, selected, func(p *meta.Policy) string { return p.Name }, column.Policies.Object)
 }
 
 // policyFromPath returns the policy that the path names, or nil.

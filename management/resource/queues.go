@@ -10,8 +10,8 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
-	"warren/management/resource/series"
 	"warren/mq"
 )
 
@@ -146,7 +146,7 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 	names, alive := q.nodeNames(), q.aliveNodes()
 	out := make([]object, len(queues))
 	for i, x := range queues {
-		o := queueObject(x)
+		o := column.Queues.PartialObject(x, q.fields)
 		out[i] = o
 		if cause := q.node.Doctor.BlockCause(x); cause != "" {
 			o["blocked"] = cause
@@ -166,13 +166,13 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 			}
 			o["members"], o["online"] = members, online
 		}
-		series.AddSelectedTrends(o, trends[i], &ranges, q.fields)
+		addSelectedTrends(o, trends[i], &ranges, q.fields)
 		addPersistentCounts(o, x)
 		if withStats {
 			if q.fields.Has("removals") {
 				addRemovals(o, trends[i].Removals())
 			}
-			series.AddState(o, trends[i])
+			addState(o, trends[i])
 			if !hasLeaderCounts(trends[i]) {
 				o["state"] = "down"
 			}
@@ -255,15 +255,16 @@ func (q *request) nodeNames() map[mq.NodeID]string {
 
 // queueSortKey returns the sort key of a queue column. The values come from the queues' leaders if the leaders
 // track that column.
-func (q *request) queueSortKey(column string, queues []*meta.Queue) func(*meta.Queue) any {
-	if column == "leader" || column == "node" {
+func (q *request) queueSortKey(path string, queues []*meta.Queue) func(*meta.Queue) any {
+	if path == "leader" || path == "node" {
 		names := q.nodeNames()
 		return func(x *meta.Queue) any { return names[q.node.Queues.Leader(x)] }
 	}
-	if values := rankWithStreams(q, column, queues); values != nil {
+	if values := rankWithStreams(q, path, queues); values != nil {
 		return func(x *meta.Queue) any { return values[x.ID] }
 	}
-	return func(x *meta.Queue) any { return fieldAtPath(queueObject(x), column) }
+	selected := fieldsOf([][]string{strings.Split(path, ".")}, path)
+	return func(x *meta.Queue) any { return fieldAtPath(column.Queues.PartialObject(x, selected), path) }
 }
 
 // aliveNodes reports for each member whether it is reachable.
@@ -287,39 +288,6 @@ func (q *request) withConsumers(x *meta.Queue, o object) object {
 		addConsumerTags(o, consumers)
 	}
 	return o
-}
-
-func queueObject(x *meta.Queue) object {
-	args := api.Object(definitions.GivenArguments(x))
-	o := object{
-		"name": x.Name, "vhost": x.VHost, "type": x.Type(), "durable": x.Durable, "auto_delete": x.AutoDelete,
-		"exclusive": x.Exclusive, "arguments": args, "policy": nil, "operator_policy": nil, "internal": false, "internal_owner": false,
-		"effective_policy_definition": api.Object(x.PolicyValues()),
-	}
-	o["group"] = x.Group // see /api/warren/groups
-	if x.IsPaused() {
-		o["paused"], o["paused_at"] = true, x.PausedMs
-	}
-	if len(x.Former) > 0 {
-		o["former_declarations"] = formerObjects(x)
-	}
-	if n, ok := x.EffectiveArgs().Int("x-delivery-limit"); ok {
-		o["delivery_limit"] = n
-	}
-	if p := x.Policy(); p != nil {
-		o["policy"] = p.Name
-	}
-	if p := x.OperatorPolicy(); p != nil {
-		o["operator_policy"] = p.Name
-	}
-	return o
-}
-
-func formerObjects(x *meta.Queue) (objects []object) {
-	for _, f := range api.FormerDeclarations(x.Former) {
-		objects = append(objects, object{"durable": f.Durable, "arguments": f.Arguments, "replaced_at": f.ReplacedMs, "last_used_at": f.LastUsedMs})
-	}
-	return objects
 }
 
 func putQueue(q *request, b *definitions.Object) (any, error) {

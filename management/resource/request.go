@@ -19,9 +19,9 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/budget"
+	"warren/management/column"
 	"warren/management/command"
 	"warren/management/definitions"
-	"warren/management/resource/series"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -60,10 +60,10 @@ type request struct {
 	activeResends *sync.Map     // points to handler.activeResends
 	batchSlots    chan struct{} // handler.batchSlots
 
-	listLength int           // of the list whose objects are being built
-	leaderWait time.Duration // how long the request has waited for the counts of queues
-	timedOut   sync.Map      // see api.Ranges.TimedOut
-	fields     series.Fields // those that the client wants
+	listLength int              // of the list whose objects are being built
+	leaderWait time.Duration    // how long the request has waited for the counts of queues
+	timedOut   sync.Map         // see api.Ranges.TimedOut
+	fields     column.Selection // those that the client wants
 }
 
 // createdResponse is the result of a PUT or POST that created an object.

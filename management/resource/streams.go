@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/mq"
 )
 
@@ -103,7 +104,7 @@ func listStreamClients(publishers bool) func(*request) (any, error) {
 				!s.Client(c.User, c.VHost) || !isVisible(c.VHost, c.Stream)
 		})
 		return simpleList(q, clients, func(c api.StreamClient) string { return c.Stream }, func(c api.StreamClient) object {
-			o, details := object(c.Row()), connectionDetails(c.Connection, "")
+			o, details := object(c.Row()), column.ConnectionDetails(c.Connection, "")
 			details["node"], details["user"] = c.Node, c.User
 			o["connection_details"], o["queue"] = details, object{"name": c.Stream, "vhost": c.VHost}
 			return o

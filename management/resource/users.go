@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 
 	"warren/fsm/meta"
+	"warren/management/column"
 	"warren/management/definitions"
 )
 
@@ -88,18 +89,11 @@ func showUser(q *request, u *meta.User) (any, error) {
 }
 
 func (q *request) userObject(u *meta.User) object {
-	algorithm := u.Algorithm
-	if algorithm == "" {
-		algorithm = meta.HashSHA256
-	}
-	o := object{
-		"name": u.Name, "tags": cloneNonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
-		"limits": q.storedLimits(meta.UserLimitsSetting(u.Name)),
-	}
-	if old := definitions.OldPasswordOf(q.view.Unfiltered(), u.Name, q.now().UnixMilli()); old != nil {
-		o["old_password"] = old
-	}
-	return o
+	return column.Users.Object(column.User{
+		User:        u,
+		Limits:      q.storedLimits(meta.UserLimitsSetting(u.Name)),
+		OldPassword: definitions.OldPasswordOf(q.view.Unfiltered(), u.Name, q.now().UnixMilli()),
+	})
 }
 
 // putPassword changes a user's password. The old password stays valid for the time in keep_old. Without
@@ -228,11 +222,7 @@ func (q *request) listPermissions(match func(*meta.Permission) bool) (any, error
 			permissions = append(permissions, p)
 		}
 	}
-	return simpleList(q, permissions, func(p *meta.Permission) string { return p.User }, permissionObject)
-}
-
-func permissionObject(p *meta.Permission) object {
-	return object{"user": p.User, "vhost": p.VHost, "configure": p.Configure, "write": p.Write, "read": p.Read}
+	return simpleList(q, permissions, func(p *meta.Permission) string { return p.User }, column.Permissions.Object)
 }
 
 func showPermission(q *request) (any, error) {
@@ -240,7 +230,7 @@ func showPermission(q *request) (any, error) {
 	if p == nil {
 		return nil, notFound()
 	}
-	return objectResponse(q, permissionObject(p))
+	return objectResponse(q, column.Permissions.Object(p))
 }
 
 // requireUserAndVHost returns an error unless the path's user and vhost exist.
@@ -275,9 +265,7 @@ func (q *request) listTopicPermissions(match func(*meta.TopicPermission) bool) (
 			permissions = append(permissions, p)
 		}
 	}
-	return simpleList(q, permissions, func(p *meta.TopicPermission) string { return p.User }, func(p *meta.TopicPermission) object {
-		return object{"user": p.User, "vhost": p.VHost, "exchange": p.Exchange, "write": p.Write, "read": p.Read}
-	})
+	return simpleList(q, permissions, func(p *meta.TopicPermission) string { return p.User }, column.TopicPermissions.Object)
 }
 
 // topicPermissionsFromPath returns the topic permissions of one user in one vhost, or 404 if there are none.

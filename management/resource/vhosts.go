@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/management/definitions"
 )
 
@@ -70,27 +71,9 @@ func (q *request) vhostFormatter() func(*meta.VHost) object {
 			state[n.Name] = "running"
 		}
 	}
-	return func(h *meta.VHost) object { return q.vhostObject(h, state) }
-}
-
-func (q *request) vhostObject(h *meta.VHost, state object) object {
-	kind := h.DefaultQueueType
-	if kind == "" {
-		kind = "classic"
+	return func(h *meta.VHost) object {
+		return column.VHosts.Object(column.VHost{VHost: h, Tracing: q.view.Tracing(h.Name), ClusterState: state, OutOfReach: !q.canAccess(h.Name)})
 	}
-	tags := slices.DeleteFunc(append([]string{}, h.Tags...), func(t string) bool { return t == meta.ProtectedTag })
-	metadata := object{"description": h.Description, "tags": tags, "default_queue_type": kind}
-	if h.Protected() {
-		metadata["protected_from_deletion"] = true
-	}
-	o := object{
-		"name": h.Name, "description": h.Description, "tags": tags, "default_queue_type": kind,
-		"protected_from_deletion": h.Protected(), "tracing": q.view.Tracing(h.Name), "metadata": metadata, "cluster_state": state,
-	}
-	if !q.canAccess(h.Name) { // a monitoring user sees the vhost, but cannot access it
-		o["out_of_reach"] = true
-	}
-	return o
 }
 
 func putVHost(q *request, b *definitions.Object) (any, error) {

@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/column"
 	"warren/mq"
 )
 
@@ -19,7 +20,7 @@ func waitingMessageRoutes() []route {
 func listWaiting(q *request, h *meta.VHost) (any, error) {
 	list, err := q.node.Messages.ListWaiting(q.ctx, h.Name)
 	list.Items = slices.DeleteFunc(list.Items, func(w api.Waiting) bool { return !q.seesWaiting(h.Name, &w) })
-	return asObject(list), err
+	return column.Fields(list), err
 }
 
 // seesWaiting reports whether the operator may see all names in w.
