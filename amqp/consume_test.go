@@ -73,8 +73,8 @@ func TestAckSingleAndMultiple(t *testing.T) {
 	c.ExpectClose(1, mq.PreconditionFailed)
 }
 
-// Settling a delivery that the broker recalled is not an error and does not settle its redelivery.
-func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
+// Settling a delivery that the broker revoked is not an error and does not settle its redelivery.
+func TestSettlementOfRevokedDeliveryIgnored(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		send wire.Method
@@ -93,7 +93,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 				publish(c, "q", fmt.Sprint(n))
 				amqptest.Expect[wire.BasicDeliver](c)
 			}
-			b.Recall("q")
+			b.Revoke("q")
 			for tag := uint64(3); tag <= 4; tag++ {
 				if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != tag || !d.Redelivered {
 					t.Fatalf("delivery = %+v, want a redelivery with tag %d", d, tag)
@@ -115,7 +115,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 	}
 }
 
-func TestRecallFreesChannelPrefetch(t *testing.T) {
+func TestRevokeFreesChannelPrefetch(t *testing.T) {
 	b := frontendtest.New()
 	c := newLimitedClient(t, b, 1)
 	for _, q := range []string{"q", "r"} {
@@ -128,8 +128,8 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 		t.Errorf("got %q, want the first message", got.Body)
 	}
 	c.Declare(1, "r") // a round trip, after which the broker has "r"
-	b.Recall("r")     // recalled before the client receives it
-	b.Recall("q")
+	b.Revoke("r")     // revoked before the client receives it
+	b.Revoke("q")
 	for _, want := range []string{"r", "q"} {
 		d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 		if got.Body != want {

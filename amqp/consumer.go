@@ -39,9 +39,9 @@ type consumer struct {
 	cancelledEarly  bool          // Cancelled was called before started was set
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
-	recalledTags    []uint64      // sorted tags of deliveries that the broker recalled, kept until the writer skips them
-	hasRecalledTags atomic.Bool   // recalledTags is not empty; the writer reads it without the lock
-	encodedTag      atomic.Uint64 // the latest delivery that the writer has begun to encode
+	revokedTags    []uint64      // sorted tags of deliveries that the broker revoked, kept until the writer skips them
+	hasRevokedTags atomic.Bool   // revokedTags is not empty; the writer reads it without the lock
+	encodedTag     atomic.Uint64 // the latest delivery that the writer has begun to encode
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -49,12 +49,12 @@ type consumer struct {
 // Deliver implements mq.Sink.
 func (c *consumer) Deliver(d mq.Delivery) { c.out.deliver(c, &d) }
 
-// Recalled implements mq.Recaller.
-func (c *consumer) Recalled(seqs []mq.Seq) { c.Recall(seqs, 0) }
+// Revoked implements mq.Revoker.
+func (c *consumer) Revoked(seqs []mq.Seq) { c.Revoke(seqs, 0) }
 
-// Recall implements mq.CountingRecaller.
-func (c *consumer) Recall(seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
-	return c.out.recall(c, seqs, forgottenAfter)
+// Revoke implements mq.CountingRevoker.
+func (c *consumer) Revoke(seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
+	return c.out.revoke(c, seqs, forgottenAfter)
 }
 
 // Cancelled implements mq.Sink.

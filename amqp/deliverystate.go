@@ -14,12 +14,12 @@ import (
 
 // deliveryState tracks a channel's consumers and deliveries. It is guarded by the writeQueue's lock.
 type deliveryState struct {
-	lastTag   uint64
-	unacked   frontend.UnackedSet[struct{}]
-	hadRecall atomic.Bool          // it can be read without the lock
-	consumers map[string]*consumer // started consumers, by tag
-	hasNewQos bool                 // no consumer has started since the last basic.qos
-	qosWait   *qosWait             // nil unless a wait is running
+	lastTag       uint64
+	unacked       frontend.UnackedSet[struct{}]
+	hadRevocation atomic.Bool          // it can be read without the lock
+	consumers     map[string]*consumer // started consumers, by tag
+	hasNewQos     bool                 // no consumer has started since the last basic.qos
+	qosWait       *qosWait             // nil unless a wait is running
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	globalPrefetch int
 	overdue        overduePlaces // they count against globalPrefetch too
@@ -162,9 +162,9 @@ func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.releaseParked(&ch.deliveries)
 }
 
-// takeRecalled removes and returns the recalled deliveries that a settlement covers.
-func (o *writeQueue) takeRecalled(ch *channel, tag uint64, multiple bool) []mq.Held {
-	if !ch.deliveries.hadRecall.Load() {
+// takeRevoked removes and returns the revoked deliveries that a settlement covers.
+func (o *writeQueue) takeRevoked(ch *channel, tag uint64, multiple bool) []mq.Held {
+	if !ch.deliveries.hadRevocation.Load() {
 		return nil
 	}
 	o.Lock()
@@ -174,7 +174,7 @@ func (o *writeQueue) takeRecalled(ch *channel, tag uint64, multiple bool) []mq.H
 	if multiple {
 		first, last = 0, cmp.Or(tag, math.MaxUint64)
 	}
-	late := ch.deliveries.unacked.TakeRecalled(first, last, nil)
+	late := ch.deliveries.unacked.TakeRevoked(first, last, nil)
 	o.freeOverduePlaces(&ch.deliveries, late)
 	return late
 }
@@ -186,9 +186,9 @@ func (o *writeQueue) unmarkSettled(ch *channel) {
 	ch.deliveries.unacked.Unmark()
 }
 
-// recall removes deliveries that the broker recalled from a consumer, whether or not they were sent. It returns how
+// revoke removes deliveries that the broker revoked from a consumer, whether or not they were sent. It returns how
 // many the client will not get.
-func (o *writeQueue) recall(c *consumer, seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
+func (o *writeQueue) revoke(c *consumer, seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	o.Lock()
 	defer o.Unlock()
@@ -204,43 +204,43 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq, forgottenAfter time.Dura
 	c.earlyDeliveries = slices.DeleteFunc(c.earlyDeliveries, func(d mq.Delivery) bool { return drop(&d) })
 	state.parkedDeliveries = slices.DeleteFunc(state.parkedDeliveries, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
 
-	// The writer sets encodedTag and then reads hasRecalledTags. With the opposite order here, it checks each later tag.
-	c.hasRecalledTags.Store(true)
+	// The writer sets encodedTag and then reads hasRevokedTags. With the opposite order here, it checks each later tag.
+	c.hasRevokedTags.Store(true)
 	encodedTag, sent := c.encodedTag.Load(), 0
-	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) {
+	state.unacked.Revoke(c.id, seqs, func(tag uint64, _ struct{}) {
 		if tag <= encodedTag {
 			sent++
 			return
 		}
-		c.recalledTags = append(c.recalledTags, tag)
+		c.revokedTags = append(c.revokedTags, tag)
 		unsent++
 	})
-	slices.Sort(c.recalledTags)
-	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
+	slices.Sort(c.revokedTags)
+	c.hasRevokedTags.Store(len(c.revokedTags) > 0)
 
-	state.hadRecall.Store(true)
+	state.hadRevocation.Store(true)
 	o.keepOverduePlaces(c, sent, forgottenAfter)
 	o.releaseParked(state)
 	return unsent
 }
 
-// isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The writer
+// isRevoked reports whether the broker revoked the delivery that the writer is about to encode. The writer
 // skips such a delivery: another consumer may have it, and the message's redelivery could time out while it
 // waits behind the obsolete copy.
-func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
+func (o *writeQueue) isRevoked(c *consumer, tag uint64) bool {
 	c.encodedTag.Store(tag)
-	if !c.hasRecalledTags.Load() {
+	if !c.hasRevokedTags.Load() {
 		return false
 	}
 	o.Lock()
 	defer o.Unlock()
-	i, found := slices.BinarySearch(c.recalledTags, tag)
+	i, found := slices.BinarySearch(c.revokedTags, tag)
 	if found {
-		c.ch.deliveries.unacked.ForgetRecalled(tag)
+		c.ch.deliveries.unacked.ForgetRevoked(tag)
 	}
-	if c.recalledTags = c.recalledTags[i:]; len(c.recalledTags) == 0 {
-		c.recalledTags = nil
-		c.hasRecalledTags.Store(false)
+	if c.revokedTags = c.revokedTags[i:]; len(c.revokedTags) == 0 {
+		c.revokedTags = nil
+		c.hasRevokedTags.Store(false)
 	}
 	return found
 }
@@ -437,11 +437,11 @@ func (o *writeQueue) allConsumers(ch *channel) []*consumer {
 }
 
 // markInTransaction is like markSettled. It also reports whether the settlement may cover a delivery that an atomic
-// transaction needs, and that was recalled.
+// transaction needs, and that was revoked.
 func (o *writeQueue) markInTransaction(ch *channel, tag uint64, multiple bool, dst []mq.Held) (held []mq.Held, lost, ok bool) {
 	o.Lock()
 	defer o.Unlock()
-	lost = ch.deliveries.unacked.MayCoverAtomicRecall(tag, multiple)
+	lost = ch.deliveries.unacked.MayCoverAtomicRevocation(tag, multiple)
 	held, ok = ch.deliveries.unacked.Mark(tag, multiple, dst)
 	return held, lost, ok
 }

@@ -61,7 +61,7 @@ func (w *encoder) encodeItem(it *item) (err error) {
 		w.Buf = wire.AppendMethod(w.Buf, it.channel, it.method)
 	case itemDeliver:
 		switch {
-		case w.out.isRecalled(it.consumer, it.tag):
+		case w.out.isRevoked(it.consumer, it.tag):
 		case w.isLink:
 			err = w.encodeDeliverForLink(*it)
 		default:

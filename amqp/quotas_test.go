@@ -10,7 +10,7 @@ import (
 	"warren/amqp/amqptest"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
-	"warren/frontend/stamp"
+	"warren/frontend/intercept"
 )
 
 func channelWithQueue(t *testing.T, conf amqptest.Config) *amqp091.Channel {
@@ -49,11 +49,11 @@ func TestTxMessageMax(t *testing.T) {
 func TestStampModes(t *testing.T) {
 	prestamped := amqp091.Publishing{Timestamp: time.Unix(7, 0), Headers: amqp091.Table{"timestamp_in_ms": int64(7000), "x-routed-by": "there"}}
 	for _, c := range []struct {
-		mode         stamp.Mode
+		mode         intercept.Mode
 		sent         amqp091.Publishing
 		wantNewStamp bool
-	}{{stamp.Keep, amqp091.Publishing{}, true}, {stamp.Keep, prestamped, false}, {stamp.Overwrite, prestamped, true}} {
-		ch := channelWithQueue(t, amqptest.Config{Frontend: frontend.Config{Stamps: stamp.Options{Time: c.mode, Node: c.mode}, Node: "here"}})
+	}{{intercept.Keep, amqp091.Publishing{}, true}, {intercept.Keep, prestamped, false}, {intercept.Overwrite, prestamped, true}} {
+		ch := channelWithQueue(t, amqptest.Config{Frontend: frontend.Config{Interceptors: intercept.Options{Time: c.mode, Node: c.mode}, Node: "here"}})
 		deliveries := must[<-chan amqp091.Delivery](t)(ch.Consume("q", "", true, false, false, false, nil))
 		before := time.Now().UnixMilli()
 		if err := ch.Publish("", "q", false, false, c.sent); err != nil {

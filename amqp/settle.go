@@ -92,7 +92,7 @@ func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 	if batch.held, ok = c.out.markSettled(ch, tag, multiple, batch.held); !ok {
 		return unknownTagError(tag)
 	}
-	s.settleRecalled(v, tag, multiple)
+	s.settleRevoked(v, tag, multiple)
 	if s.backlog.Busy() || len(batch.held) >= settlementBatchMax {
 		return s.flushSettlements()
 	}
@@ -104,9 +104,9 @@ func unknownTagError(tag uint64) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", tag)
 }
 
-// settleRecalled settles the deliveries that a settlement covers, and that have timed out.
-func (s *slot) settleRecalled(v mq.Verdict, tag uint64, multiple bool) {
-	frontend.SettleLate(s.conn.Context(), s.conn.session, v, s.conn.out.takeRecalled(s.ch, tag, multiple))
+// settleRevoked settles the deliveries that a settlement covers, and that have timed out.
+func (s *slot) settleRevoked(v mq.Verdict, tag uint64, multiple bool) {
+	frontend.SettleLate(s.conn.Context(), s.conn.session, v, s.conn.out.takeRevoked(s.ch, tag, multiple))
 }
 
 // flushSettlements passes the batch to the broker. It removes the tags only afterwards, so that the channel
@@ -160,7 +160,7 @@ func (s *slot) handleRecover(requeue bool, response wire.Method) error {
 		return err
 	}
 	held, _ := s.conn.out.markSettled(s.ch, 0, true, nil)
-	s.settleRecalled(mq.Requeue, 0, true)
+	s.settleRevoked(mq.Requeue, 0, true)
 	if len(held) > 0 {
 		s.ch.CountSettled(mq.Requeue, len(held))
 		if err := s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: mq.Requeue, Held: held}); err != nil {

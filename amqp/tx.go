@@ -78,7 +78,7 @@ func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint6
 	if last.Held, lost, ok = out.markInTransaction(ch, tag, multiple, last.Held); !ok {
 		return unknownTagError(tag)
 	}
-	late := out.takeRecalled(ch, tag, multiple)
+	late := out.takeRevoked(ch, tag, multiple)
 	if len(late) > 0 {
 		t.late = append(t.late, mq.Settlement{Verdict: v, Late: late})
 	}

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"warren/internal/loglimit"
 )
 
 // AcceptLimits limits new client connections. A zero field means no limit.
@@ -22,14 +24,7 @@ type acceptLimiter struct {
 	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
 	tokens     float64
 	lastRefill time.Time
-	refusals   refusalLogLimiter
-}
-
-// refusalLogLimiter limits how often refusals are logged. The zero value is ready for concurrent use.
-type refusalLogLimiter struct {
-	mu          sync.Mutex
-	lastLogTime time.Time
-	suppressed  int // refusals not logged since lastLogTime
+	refusals   loglimit.Limiter
 }
 
 // refusalLogInterval is the shortest time between two refusals in the log.
@@ -67,22 +62,10 @@ func (limiter *acceptLimiter) Release(address netip.Addr) {
 }
 
 // LogRefusal logs a refusal at a limited rate, because refused clients retry.
-func (limiter *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
-	if suppressed, due := limiter.refusals.count(now); due {
+func (limiter *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string) {
+	if suppressed, due := limiter.refusals.Count("", refusalLogInterval); due {
 		log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", suppressed)
 	}
-}
-
-// count counts a refusal. If it is due to be logged, count also returns how many were not logged before it.
-func (l *refusalLogLimiter) count(now time.Time) (suppressed int, due bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.lastLogTime) < refusalLogInterval {
-		l.suppressed++
-		return 0, false
-	}
-	suppressed, l.lastLogTime, l.suppressed = l.suppressed, now, 0
-	return suppressed, true
 }
 
 // addressOf returns a peer's address without its port; the zero Addr for a pipe.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
@@ -61,14 +63,16 @@ func TestRateLimit(t *testing.T) {
 }
 
 func TestRefusalLogIsRateLimited(t *testing.T) {
-	var out bytes.Buffer
-	log := slog.New(slog.NewTextHandler(&out, nil))
-	var limiter acceptLimiter
-	now := time.Now()
-	for i := range 1000 {
-		limiter.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))
-	}
-	if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=499") {
-		t.Errorf("log after 1000 refusals in 20 s:\n%s", got)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		log := slog.New(slog.NewTextHandler(&out, nil))
+		var limiter acceptLimiter
+		for range 1000 {
+			limiter.LogRefusal(log, &net.TCPAddr{}, "too many")
+			time.Sleep(20 * time.Millisecond)
+		}
+		if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=499") {
+			t.Errorf("log after 1000 refusals in 20 s:\n%s", got)
+		}
+	})
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"warren/frontend/intercept"
 	"warren/frontend/spool"
-	"warren/frontend/stamp"
 	"warren/internal/budget"
 	"warren/internal/wallclock"
 	"warren/mq"
@@ -46,8 +46,8 @@ type Config struct {
 
 	Clock wallclock.Clock // the cluster's time; by default this machine's
 
-	Stamps stamp.Options // the timestamp and node name to add to each published message; default none
-	Node   string        // the node name that Stamps adds
+	Interceptors intercept.Options // the timestamp and node name to add to each published message; default none
+	Node         string            // the node name that Interceptors adds
 
 	// Mechanisms are the configured SASL mechanisms. If they name only External, no protocol accepts a password.
 	Mechanisms []string

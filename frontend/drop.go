@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"log/slog"
-	"sync"
 	"time"
 
 	"warren/mq"
@@ -100,22 +99,7 @@ func (c *Conn) countDrop(reason string) {
 
 func (s *Server) countDrops(count int, log *slog.Logger, reason string) {
 	total := s.counters.unconfirmedDropped.Add(uint64(count))
-	if s.dropLog.allow(time.Now()) {
+	if s.dropLog.Due("", dropLogInterval) {
 		log.Warn("dropped a publish without a confirm", "reason", reason, "total", total)
 	}
-}
-
-type dropLogLimiter struct {
-	mu          sync.Mutex
-	lastLogTime time.Time
-}
-
-func (l *dropLogLimiter) allow(now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.lastLogTime) < dropLogInterval {
-		return false
-	}
-	l.lastLogTime = now
-	return true
 }

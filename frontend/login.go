@@ -203,7 +203,7 @@ func (c *Conn) Refuse(err error, action string) *mq.Error {
 	attrs := []any{"err", e.Error(), c.Audit(e, action)}
 	if !IsUnavailable(e) {
 		c.Log.Warn("connection refused", attrs...)
-	} else if suppressed, due := c.server.outageRefusals.count(time.Now()); due { // all clients retry
+	} else if suppressed, due := c.server.outageRefusals.Count("", refusalLogInterval); due { // all clients retry
 		c.Log.Warn("connection refused", append(attrs, "suppressed", suppressed)...)
 	}
 	if e.Code == mq.AccessRefused {

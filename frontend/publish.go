@@ -7,25 +7,25 @@ import (
 	"fmt"
 	"time"
 
-	"warren/frontend/stamp"
+	"warren/frontend/intercept"
 	"warren/mq"
 	"warren/mq/amqp10"
 )
 
 // Intercept checks the size of an incoming message, and returns its encoded properties with the timestamp and
-// node name that Config.Stamps selects. A protocol calls it for each message, before it allocates the
+// node name that Config.Interceptors selects. A protocol calls it for each message, before it allocates the
 // content.
 func (c *Conn) Intercept(properties []byte, bodyBytes uint64) ([]byte, error) {
 	if err := c.checkSize(bodyBytes); err != nil {
 		return nil, err
 	}
-	if c.Config.Stamps == (stamp.Options{}) {
+	if c.Config.Interceptors == (intercept.Options{}) {
 		return properties, nil
 	}
-	return c.Config.Stamps.Apply(properties, c.Config.Node, time.UnixMilli(c.Config.Clock.LatestMs()))
+	return c.Config.Interceptors.Apply(properties, c.Config.Node, time.UnixMilli(c.Config.Clock.LatestMs()))
 }
 
-// InterceptAMQP10 is Intercept for an AMQP 1.0 message, which gets its stamps as annotations.
+// InterceptAMQP10 is Intercept for an AMQP 1.0 message, which gets them as annotations.
 func (c *Conn) InterceptAMQP10(m *amqp10.Message) error {
 	if err := c.checkSize(uint64(m.BodyBytes())); err != nil {
 		return err
@@ -33,8 +33,8 @@ func (c *Conn) InterceptAMQP10(m *amqp10.Message) error {
 	if size := ccBytes(m); size > ccBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "x-cc has %d bytes, but at most %d are allowed", size, ccBytesMax)
 	}
-	if c.Config.Stamps != (stamp.Options{}) {
-		c.Config.Stamps.Annotate(m, c.Config.Node, time.UnixMilli(c.Config.Clock.LatestMs()))
+	if c.Config.Interceptors != (intercept.Options{}) {
+		c.Config.Interceptors.Annotate(m, c.Config.Node, time.UnixMilli(c.Config.Clock.LatestMs()))
 	}
 	return nil
 }

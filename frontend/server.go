@@ -17,6 +17,7 @@ import (
 	"warren/frontend/socketlimit"
 	"warren/internal/budget"
 	"warren/internal/descriptors"
+	"warren/internal/loglimit"
 	"warren/mq"
 )
 
@@ -45,8 +46,8 @@ type Server struct {
 	closeRounds         admission.Rounds
 	receiveBuffers      *socketlimit.Group
 	sendBuffers         *socketlimit.Group
-	dropLog             dropLogLimiter
-	outageRefusals      refusalLogLimiter
+	dropLog             loglimit.Limiter
+	outageRefusals      loglimit.Limiter
 	wheel               timerWheel      // runs heartbeats and checkConnections
 	overdraft           *budget.Account // see overdraftBytes
 	txLoadAccount       *budget.Account // see txLoadBytes
@@ -201,7 +202,7 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 // recordRefusal counts, logs and records a connection that a limit closes before its handshake.
 func (s *Server) recordRefusal(peer net.Addr, p Protocol, reason string) {
 	s.counters.connectionErrors.Add(1)
-	s.acceptLimiter.LogRefusal(s.log, peer, reason, time.Now())
+	s.acceptLimiter.LogRefusal(s.log, peer, reason)
 
 	limit := mq.Error{Code: mq.ResourceError, Text: reason}
 	s.config.Load().Audit(limit.Failure("connect", mq.Author{Address: peer.String(), Via: p.Name()}, ""))

@@ -34,7 +34,7 @@ type txMemory struct{ messages, metadata atomic.Int64 }
 // Transaction keeps the messages of an open transaction in order. They are in memory while the node's memory
 // account for transactions has space, and in the spool file after that. Waiting for memory instead could
 // deadlock, because only a commit frees it. Only the goroutine that runs the channel may use a Transaction,
-// and closing the channel discards it; but see HandOver.
+// and closing the channel discards it; but see Detach.
 type Transaction struct {
 	channel        *Channel
 	memoryMessages []mq.Publish
@@ -133,9 +133,9 @@ func (t *Transaction) Discard() {
 	*t = Transaction{channel: t.channel, handedOver: t.handedOver}
 }
 
-// HandOver lets another goroutine commit or discard the transaction while the channel is in use. That goroutine
+// Detach lets another goroutine commit or discard the transaction while the channel is in use. That goroutine
 // must do so before Protocol.Serve returns, because closing the channel does not discard it.
-func (t *Transaction) HandOver() {
+func (t *Transaction) Detach() {
 	delete(t.channel.transactions, t)
 	t.handedOver = true
 }

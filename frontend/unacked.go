@@ -28,12 +28,12 @@ type UnackedSet[V any] struct {
 	// minLiveTag is a lower bound on the tags of live entries. A transaction leaves its settlements marked,
 	// and the next settlement with multiple must not scan them again.
 	minLiveTag uint64
-	// maxRecalledTag is the highest tag that the broker recalled (requeued after a consumer timeout). An
-	// unknown tag up to it may have been recalled, so settling that tag is not an error.
-	maxRecalledTag uint64
-	// atomicRecalled bounds the recalled tags of queues with atomic transactions. It is zero if there are none.
-	atomicRecalled struct{ min, max uint64 }
-	recalled       ordered.Map[uint64, recalledEntry[V]] // by tag, until the client settles them
+	// maxRevokedTag is the highest tag that the broker revoked (requeued after a consumer timeout). An
+	// unknown tag up to it may have been revoked, so settling that tag is not an error.
+	maxRevokedTag uint64
+	// atomicRevoked bounds the revoked tags of queues with atomic transactions. It is zero if there are none.
+	atomicRevoked struct{ min, max uint64 }
+	revoked       ordered.Map[uint64, revokedEntry[V]] // by tag, until the client settles them
 }
 
 type unackedEntry[V any] struct {
@@ -139,9 +139,9 @@ func (u *UnackedSet[V]) Mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Hel
 		switch {
 		case ok && u.entries[at].state == stateLive:
 			last = at
-		case !u.MayBeRecalled(tag) || ok && u.entries[at].state == stateMarked:
+		case !u.MayBeRevoked(tag) || ok && u.entries[at].state == stateMarked:
 			return dst, false
-		default: // tag may have been recalled; multiple still covers the earlier entries
+		default: // tag may have been revoked; multiple still covers the earlier entries
 			last = at - 1
 		}
 		if !multiple {

@@ -9,14 +9,14 @@ import (
 	"warren/mq"
 )
 
-// The test compares UnackedSet with a map under random additions, settlements, recalls and rollbacks. Gaps in
+// The test compares UnackedSet with a map under random additions, settlements, revokes and rollbacks. Gaps in
 // the tags simulate no-ack deliveries.
 func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var u UnackedSet[uint64]
 		liveByTag, markedByTag := map[uint64]mq.Held{}, map[uint64]mq.Held{}
-		tag, maxRecalledTag := uint64(0), uint64(0)
+		tag, maxRevokedTag := uint64(0), uint64(0)
 		for range 2000 {
 			switch rnd.IntN(7) {
 			case 0, 1:
@@ -28,7 +28,7 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				target, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
 				got, ok := u.Mark(target, multiple, nil)
 				_, want := liveByTag[target]
-				if _, found := markedByTag[target]; target == 0 && multiple || target > 0 && target <= maxRecalledTag && !found {
+				if _, found := markedByTag[target]; target == 0 && multiple || target > 0 && target <= maxRevokedTag && !found {
 					want = true
 				}
 				if ok != want {
@@ -53,7 +53,7 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				u.RemoveMarked(len(markedByTag))
 				clear(markedByTag)
 			case 5:
-				maxRecalledTag = max(maxRecalledTag, recallRandomEntries(rnd, &u, liveByTag, tag))
+				maxRevokedTag = max(maxRevokedTag, revokeRandomEntries(rnd, &u, liveByTag, tag))
 			case 6:
 				target := rnd.Uint64N(tag + 2)
 				h, want := liveByTag[target]
@@ -90,15 +90,15 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 	}
 }
 
-// recallRandomEntries occasionally recalls some live entries, and returns the highest recalled tag.
-func recallRandomEntries(rnd *rand.Rand, u *UnackedSet[uint64], live map[uint64]mq.Held, lastTag uint64) (highest uint64) {
+// revokeRandomEntries occasionally revokes some live entries, and returns the highest revoked tag.
+func revokeRandomEntries(rnd *rand.Rand, u *UnackedSet[uint64], live map[uint64]mq.Held, lastTag uint64) (highest uint64) {
 	if rnd.IntN(10) > 0 {
 		return 0
 	}
 	consumerID := mq.ConsumerID(rnd.IntN(3))
 	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(lastTag + 2)), mq.Seq(lastTag), mq.Seq(lastTag + 1)}
 	slices.Sort(seqs)
-	u.Recall(consumerID, seqs, func(uint64, uint64) {})
+	u.Revoke(consumerID, seqs, func(uint64, uint64) {})
 	for k, h := range live {
 		if h.Consumer == consumerID && slices.Contains(seqs, h.Seq) {
 			highest = max(highest, k)
@@ -136,7 +136,7 @@ func TestSettlementCostIsLinear(t *testing.T) {
 		"multiple in a transaction":          func(u *UnackedSet[uint64], i, _ uint64) { u.Mark(i, true, nil) },
 		"with a channel-wide prefetch limit": func(u *UnackedSet[uint64], i, _ uint64) { ack(u, i); u.CountFor(1) },
 		"taken in reverse":                   func(u *UnackedSet[uint64], i, n uint64) { u.Take(n+1-i, nil) },
-		"recalled":                           func(u *UnackedSet[uint64], i, _ uint64) { u.Recall(1, []mq.Seq{mq.Seq(i)}, func(uint64, uint64) {}) },
+		"revoked":                            func(u *UnackedSet[uint64], i, _ uint64) { u.Revoke(1, []mq.Seq{mq.Seq(i)}, func(uint64, uint64) {}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 32_000, func(n int) func() {

@@ -83,7 +83,7 @@ var nodeMetrics = append(expandMessageMetrics(), []metric{
 	{"warren_messages_refused_total", counter, "", "Publishes rejected because a queue was full, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Refused) }},
 	{"warren_unconfirmed_publishes_dropped_total", counter, "", "Messages published without a confirm or receipt that a failure may have dropped", nil, func(s *api.Stats) float64 { return float64(s.UnconfirmedDropped) }},
 	{"warren_messages_deduplicated_total", counter, "", "Duplicate messages dropped by deduplication, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Deduplicated) }},
-	{"warren_deliveries_recalled_total", counter, "", "Deliveries requeued because the consumer did not acknowledge them in time", nil, func(s *api.Stats) float64 { return float64(s.Recalled) }},
+	{"warren_deliveries_recalled_total", counter, "", "Deliveries requeued because the consumer did not acknowledge them in time", nil, func(s *api.Stats) float64 { return float64(s.Revoked) }},
 	{"warren_dead_letters_dropped_total", counter, "", "Dead-lettered or delayed messages that were given up because no queue accepted them", nil, func(s *api.Stats) float64 { return float64(s.LettersDropped) }},
 	{"warren_direct_replies_dropped_total", counter, "", "Direct reply-to messages dropped because the requester had disconnected or was not reading, or too many replies waited for a large one", nil, func(s *api.Stats) float64 { return float64(s.RepliesDropped) }},
 	{"warren_mqtt_sessions_connected", gauge, "", "MQTT sessions whose clients are connected to this node", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Sessions) }},

@@ -75,10 +75,10 @@ type Settlement struct {
 	// Annotations, if set, are added to each message by Requeue, Fail and Discard. Streams ignore them.
 	// They come from amqp10.ReturnAnnotations. The broker retains the slice.
 	Annotations []byte
-	// Late lists the recalled deliveries that the verdict covers; see Recaller. Confirm does not wait for them.
+	// Late lists the revoked deliveries that the verdict covers; see Revoker. Confirm does not wait for them.
 	Late []Held
-	// Recalled lists consumers that respond again after a recall, although the settlement has none of their deliveries.
-	Recalled []ConsumerID
+	// Revoked lists consumers that respond again after a revocation, although the settlement has none of their deliveries.
+	Revoked []ConsumerID
 }
 
 // Publish is an incoming message with the properties and callbacks that the broker needs.
@@ -211,17 +211,17 @@ type Sink interface {
 	Cancelled(reason error)
 }
 
-// Recaller is a Sink that is notified when the broker recalls its deliveries, that is, requeues them after a
-// consumer timeout. Recalled is called after their Deliver and before their redelivery. If the client settles
+// Revoker is a Sink that is notified when the broker revokes its deliveries, that is, requeues them after a
+// consumer timeout. Revoked is called after their Deliver and before their redelivery. If the client settles
 // such a delivery, it belongs in Settlement.Late. The rules of Sink apply.
-type Recaller interface {
-	Recalled([]Seq)
+type Revoker interface {
+	Revoked([]Seq)
 }
 
-// CountingRecaller is a Recaller that can tell how many of the deliveries it has not sent and never will. The others
+// CountingRevoker is a Revoker that can tell how many of the deliveries it has not sent and never will. The others
 // keep their places in a prefetch count until they are settled. A client that settles none for forgottenAfter may be
-// taken to have forgotten them. A broker calls either Recall or Recalled.
-type CountingRecaller interface {
-	Recaller
-	Recall(seqs []Seq, forgottenAfter time.Duration) (unsent int)
+// taken to have forgotten them. A broker calls either Revoke or Revoked.
+type CountingRevoker interface {
+	Revoker
+	Revoke(seqs []Seq, forgottenAfter time.Duration) (unsent int)
 }

@@ -97,7 +97,7 @@ func (n *Node) mayReconcile() bool {
 func (n *Node) moveLeadersLoop(ctx context.Context) {
 	for tick.Wait(ctx, reconcileInterval) {
 		if n.mayReconcile() {
-			n.leaders.HandOverIfUnfit(ctx)
+			n.leaders.TransferIfUnfit(ctx)
 			n.leaders.Balance(ctx)
 		}
 	}

@@ -28,9 +28,7 @@ import (
 	"warren/management/timeline"
 	"warren/mq"
 	"warren/node/admin"
-	"warren/node/advertise"
 	"warren/node/alarm"
-	"warren/node/audit"
 	"warren/node/clock"
 	"warren/node/disk"
 	"warren/node/events"
@@ -39,7 +37,6 @@ import (
 	"warren/node/links"
 	"warren/node/listener"
 	"warren/node/logging"
-	"warren/node/login"
 	"warren/node/membership"
 	"warren/node/peers"
 	"warren/node/preload"
@@ -109,14 +106,14 @@ func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*prepa
 	if err := p.checkOlderData(ctx); err != nil {
 		return nil, err
 	}
-	n.logins, err = login.NewBackends(&cfg, n.slog)
+	n.logins, err = newLoginBackends(&cfg, n.slog)
 	return p, err
 }
 
 // build assembles the node. It starts nothing, but locks the data directory, which run unlocks.
 func (p *preparedNode) build() (*Node, error) {
 	n, cfg := p.node, p.node.cfg
-	n.audit = audit.New(cfg.Name, cfg.Audit)
+	n.audit = newAuditTrail(cfg.Name, cfg.Audit)
 	n.diskMeter = disk.NewMeter(&cfg, n.slog)
 	n.alarm = alarm.New(&cfg, n.diskMeter, n.slog)
 	cfg.Advice = append(p.advice, cfg.Advice...)
@@ -247,9 +244,9 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }, Links: n.links.Publishers}
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
-	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
+	logins := &operatorLogins{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
 	mqtt := admin.MQTT{Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network}
-	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
+	n.streamDirectory = &streams.Directory{Transport: c, Own: n.streamAddresses}
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site, n.recorder} {
 		service.HandlePeers()
 	}
@@ -269,7 +266,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 			QueueChanger:   queues,
 			RefusedMessage: n.recorder.NoteRefusedMessage,
 		},
-		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter, Past: n.recorder.Recall,
+		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter, Past: n.recorder.Past,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },

@@ -18,10 +18,10 @@ import (
 	"warren/frontend/stream"
 	"warren/frontend/websocket"
 	"warren/management/api"
-	"warren/node/advertise"
 	"warren/node/listener"
 	"warren/node/plugins"
 	"warren/node/settings"
+	"warren/node/streams"
 )
 
 // clientListener describes one kind of client port.
@@ -92,8 +92,8 @@ func streamProtocol(n *Node) frontend.Protocol {
 }
 
 // streamAddresses returns the addresses to which other nodes may send stream clients.
-func (n *Node) streamAddresses() advertise.Node {
-	addresses := advertise.Node{Name: n.cfg.Name}
+func (n *Node) streamAddresses() streams.Advertised {
+	addresses := streams.Advertised{Name: n.cfg.Name}
 	if !n.serving.Load() || n.maintenance.Reason() != nil {
 		return addresses
 	}
@@ -127,7 +127,7 @@ func (n *Node) frontendConfig(c *settings.Config) frontend.Config {
 		FreeDisk:     func() uint64 { return uint64(n.diskMeter.Measure().Available()) },
 		DiskHeadroom: n.diskHeadroom,
 		CPUScarcity:  n.cfg.CPUScarcity,
-		ConsumerMax:  c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
+		ConsumerMax:  c.ConsumerMax, TxMessageMax: c.TxMessageMax, Interceptors: c.Interceptors, Node: c.Name,
 		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
 		RefusedMessage: n.recorder.NoteRefusedMessage,
 	}

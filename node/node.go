@@ -17,12 +17,11 @@ import (
 	"warren/frontend"
 	"warren/frontend/spool"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/management"
 	"warren/management/diagnosis"
 	"warren/node/admin"
-	"warren/node/advertise"
 	"warren/node/alarm"
-	"warren/node/audit"
 	"warren/node/clock"
 	"warren/node/disk"
 	"warren/node/events"
@@ -32,8 +31,6 @@ import (
 	"warren/node/hungdisk"
 	"warren/node/links"
 	"warren/node/listener"
-	"warren/node/logging"
-	"warren/node/login"
 	"warren/node/membership"
 	"warren/node/preload"
 	"warren/node/recovery"
@@ -41,6 +38,7 @@ import (
 	"warren/node/settings"
 	"warren/node/site"
 	"warren/node/statistics"
+	"warren/node/streams"
 	"warren/node/tunnel"
 	"warren/storage/background"
 	"warren/storage/raftlog"
@@ -81,8 +79,8 @@ type Node struct {
 	// transientPager pages out transient and exclusive queues.
 	transientPager *segment.Pager
 	backgroundIO   *background.Scheduler
-	logins         *login.Backends
-	audit          *audit.Trail
+	logins         *loginBackends
+	audit          *auditTrail
 	events         *events.Publisher
 	alarm          *alarm.Monitor
 	diskMeter      *disk.Meter
@@ -108,7 +106,7 @@ type Node struct {
 	links           *links.Manager
 	site            *site.Site
 	reporter        *report.Reporter
-	streamDirectory *advertise.Directory
+	streamDirectory *streams.Directory
 	statistics      *statistics.Sampler
 	history         statistics.History
 	recorder        *history.Recorder
@@ -125,7 +123,7 @@ type Node struct {
 	mustRestart   atomic.Bool // see restart
 	stopRequested atomic.Bool // by Stop, which cancels a pending reset
 	awaitsOwnName atomic.Bool // see retryUntilResolved
-	throttle      logging.Throttle
+	throttle      loglimit.Limiter
 }
 
 // Check returns the error with which Run would reject cfg or wait for a name, and additional advice about cfg. It

@@ -37,7 +37,6 @@ func (n *Node) awaitedName(err error) (name string, waits bool) {
 func (n *Node) retryUntilResolved(ctx context.Context, step func(context.Context) error) error {
 	defer n.awaitsOwnName.Store(false)
 	began := time.Now()
-	var loggedAt time.Time
 	for {
 		err := step(ctx)
 		name, waits := n.awaitedName(err)
@@ -46,8 +45,7 @@ func (n *Node) retryUntilResolved(ctx context.Context, step func(context.Context
 		}
 		n.awaitsOwnName.Store(true)
 
-		if time.Since(loggedAt) >= resolveLogInterval {
-			loggedAt = time.Now()
+		if n.throttle.Due("own name "+name, resolveLogInterval) {
 			n.slog.Warn("waiting for this node's own name to resolve; if it is misspelled, correct the configuration and restart the node", "name", name, "err", err)
 		}
 		if n.cfg.Waiting != nil && time.Since(began) >= waitingAfter {

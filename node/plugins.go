@@ -89,7 +89,7 @@ func (n *Node) ApplyPlugins() error {
 			n.slog.Warn("configuration warning", "advice", advice)
 		}
 	}
-	cfg.Plugins, cfg.Events, cfg.Stamps = next.Plugins, next.Events, next.Stamps
+	cfg.Plugins, cfg.Events, cfg.Interceptors = next.Plugins, next.Events, next.Interceptors
 	n.liveCfg.Store(&cfg)
 	n.broker.Retained.SetMaxBytes(cfg.MQTT.RetainedBytesMax)
 	n.clients.Configure(n.frontendConfig(&cfg))

@@ -151,12 +151,12 @@ func TestNoFlowCountsASkippedDelivery(t *testing.T) {
 	})
 }
 
-func TestDeliveryRecalledBehindTheWindowIsReleased(t *testing.T) {
+func TestDeliveryRevokedBehindTheWindowIsReleased(t *testing.T) {
 	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
 		f.enqueue("q", v10test.Data([]byte("m")))
 		f.Grant(f.AttachReceiver("/queues/q"), 1)
 		synctest.Wait()
-		f.Recall("q")
+		f.Revoke("q")
 		f.openWindow()
 		f.Receive()
 		if d := v10test.Expect[*wire.Disposition](f.Session); d.State.Kind != wire.Released {

@@ -43,20 +43,20 @@ func (k *consumerLink) canSendLocked() bool {
 	return !k.flow.stopping && len(k.flow.surplus) == 0 // a delivery must not overtake the surplus
 }
 
-// Recalled implements mq.Recaller. The client is told that the deliveries are released.
-func (k *consumerLink) Recalled(seqs []mq.Seq) {
+// Revoked implements mq.Revoker. The client is told that the deliveries are released.
+func (k *consumerLink) Revoked(seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	k.conn.out.Lock()
 	defer k.conn.out.Unlock()
-	k.session.deliveries.unsettled.Recall(k.id, seqs, func(id uint64, _ *consumerLink) {
+	k.session.deliveries.unsettled.Revoke(k.id, seqs, func(id uint64, _ *consumerLink) {
 		k.unsettledCount--
-		k.session.releaseRecalledLocked(id)
+		k.session.releaseRevokedLocked(id)
 	})
-	k.queued.Recall(k.id, seqs, func(tag uint64, _ struct{}) { k.queued.ForgetRecalled(tag) })
+	k.queued.Revoke(k.id, seqs, func(tag uint64, _ struct{}) { k.queued.ForgetRevoked(tag) })
 }
 
 // beginTransfer encodes the head of a queued delivery, and records that the client has it. A delivery that was
-// recalled meanwhile is sent and then released, because flows that count it may be queued behind it.
+// revoked meanwhile is sent and then released, because flows that count it may be queued behind it.
 func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m outgoingMessage, ok bool) {
 	d := &it.delivery
 	head, body, footer := amqp10.AppendHead(scratch, d.Content, d.Redelivered)
@@ -74,16 +74,16 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 	}
 	m.mayAbort = k.presettled && !k.directReplies && m.size() > k.conn.outgoingFrameMax-transferBytesMax
 	var taken [1]mq.Held
-	recalled := !m.mayAbort && len(k.queued.Take(it.tag, taken[:0])) == 0
+	revoked := !m.mayAbort && len(k.queued.Take(it.tag, taken[:0])) == 0
 	deliveries := &k.session.deliveries
 	deliveries.newestID = id
 	switch {
 	case k.directReplies, m.mayAbort:
 	case k.presettled:
 		k.written.held = append(k.written.held, d.Held())
-	case recalled:
-		deliveries.unsettled.AddRecalled(id, d.Held(), k)
-		k.session.releaseRecalledLocked(id)
+	case revoked:
+		deliveries.unsettled.AddRevoked(id, d.Held(), k)
+		k.session.releaseRevokedLocked(id)
 	default:
 		deliveries.unsettled.Add(id, d.Held(), false, k)
 		k.unsettledCount++

@@ -13,9 +13,9 @@ const scratchCapMax = 256
 // deliveryState holds the deliveries of a session that its client has not settled.
 type deliveryState struct {
 	// The write queue's lock guards these.
-	unsettled        frontend.UnackedSet[*consumerLink] // by delivery ID
-	newestID         uint64
-	newestRecalledID uint64 // the highest ID that the broker released after a timeout
+	unsettled       frontend.UnackedSet[*consumerLink] // by delivery ID
+	newestID        uint64
+	newestRevokedID uint64 // the highest ID that the broker released after a timeout
 
 	// Scratch slices of the handler.
 	taken []unsettled
@@ -88,13 +88,13 @@ func (s *session) handleDisposition(d *wire.Disposition) error {
 	if err != nil {
 		return err
 	}
-	defer s.settleRecalled(d)
+	defer s.settleRevoked(d)
 	if d.State.Transactional {
 		return s.stageDisposition(d, settlement)
 	}
 	taken := s.takeUnsettled(s.deliveries.taken[:0], d.First, d.Last)
 	if !d.Settled {
-		s.answerRecalled(d, taken)
+		s.answerRevoked(d, taken)
 	}
 	for rest := taken; len(rest) > 0 && err == nil; {
 		n := len(rest)
@@ -138,14 +138,14 @@ func (s *session) settle(settlement mq.Settlement, deliveries []unsettled) error
 	return s.conn.broker.Settle(s.conn.Context(), settlement)
 }
 
-// answerRecalled settles the IDs of an unsettled disposition that are not in taken. The client waits for an answer,
+// answerRevoked settles the IDs of an unsettled disposition that are not in taken. The client waits for an answer,
 // and may have sent its outcome before it learned that they were released.
-func (s *session) answerRecalled(d *wire.Disposition, taken []unsettled) {
+func (s *session) answerRevoked(d *wire.Disposition, taken []unsettled) {
 	s.conn.out.Lock()
 	defer s.conn.out.Unlock()
 	next, last := s.deliveries.widenRange(d.First, d.Last)
 	answerUpTo := func(end uint64) {
-		if end = min(end, s.deliveries.newestRecalledID); next <= end && end > 0 {
+		if end = min(end, s.deliveries.newestRevokedID); next <= end && end > 0 {
 			s.queueReleasedLocked(next, end)
 		}
 	}
@@ -156,20 +156,20 @@ func (s *session) answerRecalled(d *wire.Disposition, taken []unsettled) {
 	answerUpTo(last)
 }
 
-// releaseRecalledLocked tells the client that a delivery has timed out, and is back in its queue. The delivery
+// releaseRevokedLocked tells the client that a delivery has timed out, and is back in its queue. The delivery
 // stays unsettled, so that the client's settlement shows that it responds.
-func (s *session) releaseRecalledLocked(id uint64) {
-	s.deliveries.newestRecalledID = max(s.deliveries.newestRecalledID, id)
+func (s *session) releaseRevokedLocked(id uint64) {
+	s.deliveries.newestRevokedID = max(s.deliveries.newestRevokedID, id)
 	d := wire.Disposition{Role: wire.Sender, First: uint32(id), Last: uint32(id), State: wire.State{Kind: wire.Released}}
 	s.queueLocked(&item{kind: itemFrame, encoded: encodeFrame(s.number, &d)})
 }
 
-// settleRecalled reports the deliveries that a disposition covers, and that have timed out. They stay released whatever
+// settleRevoked reports the deliveries that a disposition covers, and that have timed out. They stay released whatever
 // the outcome is, because RabbitMQ's clients accept such a delivery to unblock their link, without having processed it.
-func (s *session) settleRecalled(d *wire.Disposition) {
+func (s *session) settleRevoked(d *wire.Disposition) {
 	s.conn.out.Lock()
 	first, last := s.deliveries.widenRange(d.First, d.Last)
-	late := s.deliveries.unsettled.TakeRecalled(first, last, nil)
+	late := s.deliveries.unsettled.TakeRevoked(first, last, nil)
 	s.conn.out.Unlock()
 	frontend.SettleLate(s.conn.Context(), s.conn.broker, mq.Requeue, late)
 }

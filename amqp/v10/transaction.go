@@ -97,7 +97,7 @@ func (t *transaction) totals() *transactionState { return &t.coordinator.session
 func (t *transaction) end() {
 	delete(t.coordinator.open, t.id)
 	delete(t.coordinator.conn.transactions.open, t.id)
-	t.publishes.HandOver()
+	t.publishes.Detach()
 }
 
 // fail makes a commit roll back.

@@ -195,9 +195,9 @@ func TestIncompleteTransactionIsRolledBack(t *testing.T) {
 			f.wantDetach(wire.DecodeError)
 			f.Transfer(wire.Transfer{Handle: f.sender, State: v10test.InTransaction(txn, 0)}, v10test.Data(nil))
 		},
-		"outcome of a recalled delivery": func(f *txFixture, txn []byte) {
+		"outcome of a revoked delivery": func(f *txFixture, txn []byte) {
 			_, id := f.receiveOne()
-			f.broker.Recall("other")
+			f.broker.Revoke("other")
 			v10test.Expect[*wire.Disposition](f.Session)
 			f.Settle(id, v10test.InTransaction(txn, wire.Accepted))
 		},

@@ -19,7 +19,7 @@ func (ps *Peers) SetLeader(g mq.GroupID, node mq.NodeID, term uint64) {
 	time.AfterFunc(replacedLeaderWait, func() { ps.repeatCallsTo(former, g) })
 }
 
-// repeatCallsTo makes CallLeaderOf repeat the requests that still wait for a former leader of g. That is as safe as after
+// repeatCallsTo repeats the requests that still wait for a former leader of g. That is as safe as after
 // the loss of the connection: the successor's log has all that the former leader can ever commit in its term.
 func (ps *Peers) repeatCallsTo(former mq.NodeID, g mq.GroupID) {
 	if leader, _ := ps.Leader(g); leader.Node == former {

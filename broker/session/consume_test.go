@@ -40,7 +40,7 @@ func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	h := New(lane.peers, metadata.New(lane.peers, metadata.Options{Clock: wallclock.Func(now), Log: log}), Options{Clock: wallclock.Func(now), Log: log})
 	s := &Session{home: h, consumers: map[mq.ConsumerID]*consumer{}}
 	staleQueue := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}
-	_, err := s.attach(t.Context(), &consumer{session: s, queue: staleQueue, sink: &recallSink{}})
+	_, err := s.attach(t.Context(), &consumer{session: s, queue: staleQueue, sink: &revokeSink{}})
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || e.Code != mq.NotFound {
 		t.Errorf("attach = %v, want NotFound", err)
 	}

@@ -55,7 +55,7 @@ type consumer struct {
 	superseded        bool // a consumer with a higher epoch has replaced it
 	cancelling        bool // the consumer is being cancelled, so a new leader need not attach it
 
-	// sinkMu is held from adding a pending delivery to unacked until the sink has it. A recall takes the same
+	// sinkMu is held from adding a pending delivery to unacked until the sink has it. A revocation takes the same
 	// lock, so it never finds a delivery in unacked that the sink has not received.
 	sinkMu sync.Mutex
 }

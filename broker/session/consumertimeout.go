@@ -22,8 +22,8 @@ type timeoutState struct {
 	arrivals ordered.Map[mq.Seq, uint32] // of the unacknowledged deliveries, in peer.TimeoutUnit since start
 	// timedOut is dispatch.Consumer.TimedOut. It can be read without the lock.
 	timedOut    atomic.Bool
-	overdue     int    // the recalled deliveries that the client has received and not settled
-	lastTimeout uint32 // the leader's time of the latest recall
+	overdue     int    // the revoked deliveries that the client has received and not settled
+	lastTimeout uint32 // the leader's time of the latest revocation
 	settlesLate bool   // the client's latest response was a late settlement
 	// owesSettlement is set if a client that has timed out has received a delivery that it can still settle. Any
 	// other client responds by reading from its socket.
@@ -47,8 +47,8 @@ func (s *timeoutState) addOverdue(deliveries int) {
 	s.overdue = min(s.overdue+deliveries, overdueMax)
 }
 
-// noteCrossedSettlements records ordinary settlements of recalled deliveries. The frontend had accepted them before
-// the recall, as in an open transaction. Their places are free once the response is reported.
+// noteCrossedSettlements records ordinary settlements of revoked deliveries. The frontend had accepted them before
+// the revocation, as in an open transaction. Their places are free once the response is reported.
 func (s *timeoutState) noteCrossedSettlements(deliveries int) {
 	if deliveries > 0 && s.overdue > 0 {
 		s.overdue = max(0, s.overdue-deliveries)
@@ -119,15 +119,15 @@ func (t *tracker) handleTimedOut(from mq.NodeID, p *fields.Reader) {
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
-		t.recallLocked(c, u.Seqs, notice.BeginsProbation, notice.Time)
+		t.revokeLocked(c, u.Seqs, notice.BeginsProbation, notice.Time)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}
 	}
 }
 
-// recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
-func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool, timeoutTime uint32) {
+// revokeLocked forgets revoked deliveries, and reports the unacknowledged ones to the sink.
+func (t *tracker) revokeLocked(c *consumer, seqs []mq.Seq, beginsProbation bool, timeoutTime uint32) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
@@ -140,50 +140,50 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 	written := max(0, c.unacked.Len()-unwritten)
 	timeout := time.Duration(c.timeoutMs) * time.Millisecond // one that has passed does not overflow
 	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
-	recalled := make([]mq.Seq, 0, len(seqs))
+	revoked := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
 		c.timeouts.arrivals.Delete(seq)
 		if c.unacked.Delete(seq) {
-			recalled = append(recalled, seq)
+			revoked = append(revoked, seq)
 		}
 	}
 
-	if len(recalled) > 0 {
+	if len(revoked) > 0 {
 		c.dropForgottenLocked()
 	}
 
 	// Until the sink has told otherwise, all of them count as sent, because the client may settle them at once.
 	c.timeouts.owesSettlement = true
 	if beginsProbation {
-		c.timeouts.addOverdue(len(recalled))
+		c.timeouts.addOverdue(len(revoked))
 		c.timeouts.lastTimeout = timeoutTime
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)
 
-	unsent := c.recallFromSink(recalled, written, timeout)
-	owes := owedBefore || unsent < len(recalled) || written > 0
+	unsent := c.revokeFromSink(revoked, written, timeout)
+	owes := owedBefore || unsent < len(revoked) || written > 0
 	isWriting := c.recordUnsent(unsent, owes)
 
 	// The client has settled them meanwhile, or they have not reached it.
-	wasMistaken := len(recalled) == 0 && !owedBefore
+	wasMistaken := len(revoked) == 0 && !owedBefore
 	if wasMistaken || !owes && !isWriting {
 		t.reportResponseLocked(c)
 	}
 }
 
-// recallFromSink reports recalled deliveries to the sink, and returns how many of them its client will never see.
+// revokeFromSink reports revoked deliveries to the sink, and returns how many of them its client will never see.
 // written is the number of unacknowledged deliveries that the socket has accepted.
-func (c *consumer) recallFromSink(seqs []mq.Seq, written int, timeout time.Duration) (unsent int) {
+func (c *consumer) revokeFromSink(seqs []mq.Seq, written int, timeout time.Duration) (unsent int) {
 	if len(seqs) == 0 {
 		return 0
 	}
 
 	switch sink := c.sink.(type) {
-	case mq.CountingRecaller:
-		return sink.Recall(seqs, dispatch.ForgottenAfter*timeout)
-	case mq.Recaller:
-		sink.Recalled(seqs)
+	case mq.CountingRevoker:
+		return sink.Revoke(seqs, dispatch.ForgottenAfter*timeout)
+	case mq.Revoker:
+		sink.Revoked(seqs)
 	}
 	return max(0, len(seqs)-written)
 }

@@ -7,25 +7,25 @@ import (
 	"warren/mq"
 )
 
-func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
-	sink := &recallSink{}
+func TestRevokeReportsOnlyUnsettledDeliveries(t *testing.T) {
+	sink := &revokeSink{}
 	c := &consumer{sink: sink, session: &Session{}}
 	for seq := range mq.Seq(5) {
 		c.deliver(mq.Delivery{Seq: seq + 1}, 1)
 	}
 	c.removeUnacked(2, 3)
-	new(tracker).recallLocked(c, []mq.Seq{1, 2, 4, 9}, false, 0)
-	new(tracker).recallLocked(c, []mq.Seq{4}, false, 0)
-	if got := sink.recalled; !slices.Equal(got, []mq.Seq{1, 4}) {
-		t.Errorf("recalled = %v, want [1 4]", got)
+	new(tracker).revokeLocked(c, []mq.Seq{1, 2, 4, 9}, false, 0)
+	new(tracker).revokeLocked(c, []mq.Seq{4}, false, 0)
+	if got := sink.revoked; !slices.Equal(got, []mq.Seq{1, 4}) {
+		t.Errorf("revoked = %v, want [1 4]", got)
 	}
 	if held := c.unacked.Keys(); !slices.Equal(held, []mq.Seq{5}) {
 		t.Errorf("unacked = %v, want [5]", held)
 	}
 }
 
-type recallSink struct{ recalled []mq.Seq }
+type revokeSink struct{ revoked []mq.Seq }
 
-func (*recallSink) Deliver(mq.Delivery)      {}
-func (*recallSink) Cancelled(error)          {}
-func (r *recallSink) Recalled(seqs []mq.Seq) { r.recalled = append(r.recalled, seqs...) }
+func (*revokeSink) Deliver(mq.Delivery)     {}
+func (*revokeSink) Cancelled(error)         {}
+func (r *revokeSink) Revoked(seqs []mq.Seq) { r.revoked = append(r.revoked, seqs...) }

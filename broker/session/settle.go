@@ -18,7 +18,7 @@ var endingFrames = [...]byte{mq.Detached: peer.FrameDetached, mq.Interrupted: pe
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	s.settleLate(st.Verdict, st.Late)
-	for _, id := range st.Recalled {
+	for _, id := range st.Revoked {
 		s.home.tracker.reportResponse(s.consumer(id))
 	}
 	if st.Verdict == mq.Keep && len(st.Held) > 0 {

@@ -48,7 +48,7 @@ func (t *tracker) reportGrant(c *consumer) {
 	}
 }
 
-// settleLate passes the settlement of recalled deliveries to their leaders.
+// settleLate passes the settlement of revoked deliveries to their leaders.
 func (s *Session) settleLate(verdict mq.Verdict, late []mq.Held) {
 	for len(late) > 0 {
 		var seqs []mq.Seq

@@ -104,7 +104,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	})
 	for k, seqs := range timedOut {
 		ts.stats.Returned += uint64(len(seqs))
-		ts.stats.Recalled += uint64(len(seqs))
+		ts.stats.Revoked += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.homes.nodeOf[k.Incarnation], "deliveries", len(seqs))
 		q.dispatcher.RecordTimeout(k, len(seqs))

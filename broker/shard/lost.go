@@ -3,6 +3,7 @@ package shard
 import (
 	"time"
 
+	"warren/internal/loglimit"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -12,7 +13,7 @@ import (
 // lostMessages keeps a message that several reads fail for from being counted twice.
 type lostMessages struct {
 	uncommitted map[lostMessage]bool
-	loggedAt    time.Time
+	lines       loglimit.Limiter
 }
 
 type lostMessage struct {
@@ -60,10 +61,9 @@ func (xs *exits) countLost(messages []lostMessage) {
 // logLost logs one failure a minute, because a broken disk fails thousands of reads. The history logs the totals.
 func (xs *exits) logLost(id mq.QueueID, cause error) {
 	rec := xs.host.View().QueueByID(id.Source())
-	if rec == nil || time.Since(xs.lost.loggedAt) < time.Minute {
+	if rec == nil || !xs.lost.lines.Due("", time.Minute) {
 		return
 	}
-	xs.lost.loggedAt = time.Now()
 	xs.slog.Error("messages of a transient queue cannot be read from disk; they are lost, and count as purged",
 		"vhost", rec.VHost, "queue", rec.Name, "err", cause)
 }

@@ -39,7 +39,7 @@ func (l *leader) addHandlers() {
 		t.Add(call, l.trashRequests.serve)
 	}
 
-	t.Add(peer.CallBarrier, l.ofGroup(conditions{awaits: &beforeBarrier}, l.serveBarrier))
+	t.Add(peer.CallBarrier, l.ofGroup(conditions{awaits: new(beforeBarrier)}, l.serveBarrier))
 	t.Add(peer.CallWithdraw, l.ofGroup(conditions{}, l.serveWithdraw))
 	t.Add(peer.CallArrival, l.ofGroup(conditions{}, l.transactions.serveArrival))
 	t.Add(peer.CallUndelivered, l.ofGroup(conditions{}, l.undelivered.receiveArriving))
@@ -54,11 +54,11 @@ func (l *leader) addHandlers() {
 	t.Add(peer.CallCapacity, l.ofQueue(conditions{}, l.lengths.serveCapacity))
 	t.Add(peer.CallDemand, l.ofQueue(conditions{}, l.demands.serve))
 	t.Add(peer.CallRequireView, l.ofQueue(conditions{}, l.pauses.serve))
-	t.Add(peer.CallPurge, l.ofQueue(conditions{awaits: &beforePurge, isUpToDate: true}, l.servePurge))
-	t.Add(peer.CallRemove, l.ofQueue(conditions{awaits: &beforeCount, isUpToDate: true}, l.deletions.serveDelete))
-	t.Add(peer.CallBrowse, l.ofQueue(conditions{awaits: &beforeCount, isUpToDate: true, isRead: true}, l.serveBrowse))
-	t.Add(peer.CallMove, l.ofQueue(conditions{awaits: &beforeMove}, l.serveMove))
-	t.Add(peer.CallDiscard, l.ofQueue(conditions{awaits: &beforeMove}, l.serveMove))
+	t.Add(peer.CallPurge, l.ofQueue(conditions{awaits: new(beforePurge), isUpToDate: true}, l.servePurge))
+	t.Add(peer.CallRemove, l.ofQueue(conditions{awaits: new(beforeCount), isUpToDate: true}, l.deletions.serveDelete))
+	t.Add(peer.CallBrowse, l.ofQueue(conditions{awaits: new(beforeCount), isUpToDate: true, isRead: true}, l.serveBrowse))
+	t.Add(peer.CallMove, l.ofQueue(conditions{awaits: new(beforeMove)}, l.serveMove))
+	t.Add(peer.CallDiscard, l.ofQueue(conditions{awaits: new(beforeMove)}, l.serveMove))
 	t.Add(streamlog.CallQuery, l.ofQueue(conditions{isRead: true}, l.serveStream))
 
 	t.Add(compacted.CallRead, l.ofQueue(conditions{role: meta.RoleCompacted, isRead: true}, l.compacted.serveRead))

@@ -17,7 +17,7 @@ type Stats struct {
 	Refused                                                      uint64         // refused by a full queue; counted once per queue
 	DeadLettered                                                 uint64         // dead letters accepted by their destinations
 	LettersDropped                                               uint64         // dead letters that no queue took
-	Recalled                                                     uint64         // deliveries requeued after a consumer timeout
+	Revoked                                                      uint64         // deliveries requeued after a consumer timeout
 	Deduplicated                                                 uint64         // duplicates dropped; counted per queue
 	Unreadable                                                   uint64         // messages of transient queues that were lost on disk
 	Removed                                                      mq.Removals    // by reason
@@ -37,7 +37,7 @@ func (a *Stats) Add(b Stats) {
 	a.Refused += b.Refused
 	a.DeadLettered += b.DeadLettered
 	a.LettersDropped += b.LettersDropped
-	a.Recalled += b.Recalled
+	a.Revoked += b.Revoked
 	a.Deduplicated += b.Deduplicated
 	a.Unreadable += b.Unreadable
 	a.Removed.Add(&b.Removed)

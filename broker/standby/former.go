@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 )
 
 // A promotion stops its former primary once. If that cluster serves again, an operator has restored, rebuilt or
@@ -39,9 +40,9 @@ func (st *state) onlyWatch(p partner) {
 // formerWatcher calls one former primary.
 type formerWatcher struct {
 	contact
-	former   partner
-	refused  bool // the last call
-	loggedAt time.Time
+	former  partner
+	refused bool // the last call
+	lines   loglimit.Limiter
 }
 
 // supersede reports the promotion, which stops the former primary.
@@ -131,8 +132,7 @@ func (w *formerWatcher) noteRefusal(ctx context.Context, v *meta.View, refusal e
 }
 
 func (w *formerWatcher) noteServing(ctx context.Context, v *meta.View, problem string) error {
-	if !v.IsPassive() && time.Since(w.loggedAt) >= reportInterval {
-		w.loggedAt = time.Now()
+	if !v.IsPassive() && w.lines.Due("", reportInterval) {
 		w.Log.Error("there may be two primaries", "err", problem)
 	}
 	r := report{Serves: true, URLs: allWithoutCredentials(w.former.URLs), Problem: plainText(problem)}

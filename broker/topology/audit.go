@@ -23,17 +23,17 @@ func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Resu
 	if !hasAuthor || auditedCount == 0 {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	results, err := proposeWithAudits(ctx, m, v, ops, newAuditStamp(author, m.NowMs()), audits, auditedCount)
+	results, err := proposeWithAudits(ctx, m, v, ops, newAuditSlot(author, m.NowMs()), audits, auditedCount)
 	emitEvents(ctx, m, v, author, ops, results, err)
 	return results, err
 }
 
 // proposeWithAudits commits operations together with the audits that summarize them.
-func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, stamp auditStamp, audits []meta.Audit, auditedCount int) ([]meta.Result, error) {
+func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, slot auditSlot, audits []meta.Audit, auditedCount int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	putAudit := stamp.putOp(audits)
+	putAudit := slot.putOp(audits)
 	allResults, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), putAudit)...)
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 	case 0:
 		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: putAudit.Name})
 	default:
-		_, _ = m.ProposeOnce(ctx, stamp.putOp(audits))
+		_, _ = m.ProposeOnce(ctx, slot.putOp(audits))
 	}
 	return results, nil
 }
@@ -130,19 +130,19 @@ func summarizeAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op
 	return audits, n
 }
 
-// auditStamp holds the author, time and storage number of an audit record.
-type auditStamp struct {
+// auditSlot holds the author, time and storage number of an audit record.
+type auditSlot struct {
 	author mq.Author
 	timeMs int64
 	number uint64
 }
 
-func newAuditStamp(author mq.Author, nowMs int64) auditStamp {
-	return auditStamp{author, nowMs, uint64(time.Now().Nanosecond())<<32 | uint64(rand.Uint32())}
+func newAuditSlot(author mq.Author, nowMs int64) auditSlot {
+	return auditSlot{author, nowMs, uint64(time.Now().Nanosecond())<<32 | uint64(rand.Uint32())}
 }
 
-// putOp returns the operation that stores the audits, replacing earlier ones with the same stamp.
-func (s auditStamp) putOp(audits []meta.Audit) meta.SettingPut {
+// putOp returns the operation that stores the audits, replacing earlier ones with the same slot.
+func (s auditSlot) putOp(audits []meta.Audit) meta.SettingPut {
 	a := audits[0]
 	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.author.User, s.author.Address, s.author.Via
 	return a.Put(s.number, audits[1:]...)
@@ -169,7 +169,7 @@ func auditAction(ctx context.Context, m Catalog, audit meta.Audit, with ...meta.
 	}
 
 	m.Note(eventOf(audit, author))
-	ops := append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author, m.NowMs()).putOp([]meta.Audit{audit}))
+	ops := append(m.View().PruneAudits(rand.Uint64()), newAuditSlot(author, m.NowMs()).putOp([]meta.Audit{audit}))
 	_, _ = m.ProposeOnce(ctx, append(ops, with...)...) // the action has already succeeded
 }
 

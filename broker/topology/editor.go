@@ -6,7 +6,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/combine"
 	"warren/mq"
 )
 
@@ -241,11 +240,11 @@ func (t *Editor) propose(ctx context.Context, op meta.Op, following ...meta.Op) 
 
 // proposalBatcher merges the concurrent declarations of an import into shared proposals, each with one audit
 // record.
-type proposalBatcher = combine.Calls[mq.Author, meta.Op, meta.Result]
+type proposalBatcher = combinedCalls[mq.Author, meta.Op, meta.Result]
 
 // batchLimits allows enough concurrent proposals that a small import is not merged. Each declaration of such
 // an import therefore has its own audit record.
-var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
+var batchLimits = combineLimits{Running: 32, Weight: maxChangeBytes}
 
 // withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left
 // under its name. Otherwise a later restore would adopt the queue and add the backup's bindings to it.

@@ -31,7 +31,7 @@ func dialWithoutPort(ctx context.Context, network Network, addr string, id *iden
 		return nil, HelloResponse{}, err
 	}
 	p := &Port{
-		id: id, keys: keys, gate: gate, network: network, log: slog.New(slog.DiscardHandler), conns: map[net.Conn]struct{}{}, warnings: newWarnings(),
+		id: id, keys: keys, gate: gate, network: network, log: slog.New(slog.DiscardHandler), conns: map[net.Conn]struct{}{},
 		incarnations: &incarnationTable{fatal: func(error) {}, byNode: map[string]peerProcess{}}, // incarnation 0 is exempt from the check for duplicates
 	}
 	p.Advertised.Store(new(string))

@@ -19,6 +19,7 @@ import (
 	"warren/cluster/identity"
 	"warren/cluster/wire"
 	"warren/internal/handshake"
+	"warren/internal/loglimit"
 	"warren/internal/socket"
 )
 
@@ -43,7 +44,7 @@ type Port struct {
 	gate         Gate
 	incarnations *incarnationTable
 	log          *slog.Logger
-	warnings     *warnings
+	warnings     loglimit.Limiter
 	network      Network
 	listener     net.Listener
 
@@ -84,7 +85,7 @@ func Listen(ctx context.Context, network Network, addr string, id *identity.Iden
 		return nil, err
 	}
 	m := &Port{id: id, keys: keys, gate: gate, network: network, listener: ln, Packets: udp, log: log, incarnations: newIncarnationTable(fatal),
-		conns: map[net.Conn]struct{}{}, warnings: newWarnings(), OnStall: func(string) {}, NeedsSmallSegments: func() bool { return false }}
+		conns: map[net.Conn]struct{}{}, OnStall: func(string) {}, NeedsSmallSegments: func() bool { return false }}
 	m.Advertised.Store(new(string))
 	return m, nil
 }
@@ -497,7 +498,7 @@ func (p *Port) withChecksums(conn net.Conn, r Role, peer string) net.Conn {
 	}
 	return wire.NewChecksumConn(conn, func(err error) {
 		n := p.ChecksumErrors.Add(1)
-		if _, ok := p.warnings.shouldLog(peer, errCorrupted); ok {
+		if _, ok := p.shouldLog(peer, errCorrupted); ok {
 			p.log.Error("closing inter-node connection: received corrupted data", "peer", peer, "role", r.String(), "total", n, "err", err)
 		}
 	})

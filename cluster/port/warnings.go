@@ -3,49 +3,15 @@ package port
 import (
 	"errors"
 	"os"
-	"sync"
 	"time"
-
-	"warren/internal/recent"
 )
 
-const (
-	// warnEvery is how often the log repeats a warning about one peer with one cause.
-	warnEvery = time.Minute
-	// warningsMax limits the warnings that are remembered, because any host can connect to the port.
-	warningsMax = 1024
-)
-
-// warnings limits the rate of the port's warnings. Peers retry several times per second.
-type warnings struct {
-	mu   sync.Mutex
-	last recent.Map[warningKey, warning]
-}
-
-type warningKey struct{ peer, cause string }
-
-type warning struct {
-	loggedAt   time.Time
-	suppressed int // warnings suppressed since loggedAt
-}
-
-func newWarnings() *warnings {
-	return &warnings{last: recent.New[warningKey, warning](warningsMax, 2*warnEvery)}
-}
+// warnEvery is how often the log repeats a warning about one peer with one cause. Peers retry several times per second.
+const warnEvery = time.Minute
 
 // shouldLog reports whether to log a warning, and how many like it were suppressed since the last one.
-func (w *warnings) shouldLog(peer string, err error) (suppressed int, ok bool) {
-	key := warningKey{peer, causeOf(err)}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	last, _ := w.last.Get(key)
-	if time.Since(last.loggedAt) < warnEvery {
-		last.suppressed++
-		w.last.Put(key, last)
-		return 0, false
-	}
-	w.last.Put(key, warning{loggedAt: time.Now()})
-	return last.suppressed, true
+func (p *Port) shouldLog(peer string, err error) (suppressed int, ok bool) {
+	return p.warnings.Count(peer+" "+causeOf(err), warnEvery)
 }
 
 // causeOf returns the text of the innermost error, without the roles and port numbers that differ between
@@ -62,7 +28,7 @@ func causeOf(err error) string {
 
 // warn logs a failed connection from or to a peer, at a limited rate.
 func (p *Port) warn(message, peer string, err error) {
-	if suppressed, ok := p.warnings.shouldLog(peer, err); ok {
+	if suppressed, ok := p.shouldLog(peer, err); ok {
 		p.log.Warn(message, "peer", peer, "err", err, "suppressed", suppressed)
 	}
 }

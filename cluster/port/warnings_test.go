@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -14,7 +13,7 @@ import (
 
 func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		w := newWarnings()
+		w := &Port{}
 		refusal := func(r Role, status byte) error {
 			return fmt.Errorf("%s: %w", r, HelloResponse{status: status}.err())
 		}
@@ -35,12 +34,6 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 		clustertest.Pause(warnEvery)
 		if suppressed, ok := w.shouldLog("a", refusal(RoleLane, helloOtherNode)); !ok || suppressed != 1 {
 			t.Errorf("after the interval: shouldLog %v, suppressed %d", ok, suppressed)
-		}
-		for i := range 3 * warningsMax {
-			w.shouldLog(strconv.Itoa(i), ErrOtherSecret)
-		}
-		if w.last.Len() > warningsMax {
-			t.Errorf("%d warnings are remembered", w.last.Len())
 		}
 	})
 }

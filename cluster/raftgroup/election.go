@@ -125,7 +125,7 @@ func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	}
 	e.seenTerm = max(e.seenTerm, p.RejectedByTerm())
 	if first.skipsTerms {
-		e.seenTerm = max(e.seenTerm, lastTerm+termsToSkip(g.stampOf(lastIndex)))
+		e.seenTerm = max(e.seenTerm, lastTerm+termsToSkip(g.appendTimeOf(lastIndex)))
 	}
 	if !g.pollPreVotes(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
 		return min(max(time.Since(e.startedAt)/pollDivisor, pollMin), pollMax)

@@ -49,7 +49,7 @@ type conflict struct {
 }
 
 // checkHistory is called with each of a leader's requests before Raft gets it. An error rejects the request.
-func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
+func (g *Group) checkHistory(r *raftRun, cmd any, prevAppendTime time.Time) error {
 	<-r.startDone // Raft has restored its snapshot by then
 	if r.startedRaft.Load() == nil {
 		return ErrNotOpen
@@ -61,10 +61,10 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	case *raft.AppendEntriesRequest:
 		mark := g.committed.get()
 		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.startedRaft.Load().LastIndex()
-		if !overlaps && prevStamp.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.isStaleTerm(c.Term) {
+		if !overlaps && prevAppendTime.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.isStaleTerm(c.Term) {
 			return nil
 		}
-		diff, found := g.firstConflict(c, prevStamp, mark)
+		diff, found := g.firstConflict(c, prevAppendTime, mark)
 		if !found || c.PrevLogTerm > c.Term { // no valid log has an entry of a future term, so Raft rejects the request
 			return nil
 		}
@@ -150,8 +150,8 @@ func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.startedRaft.Lo
 // firstConflict returns the first conflict between a request's entries, including its previous entry, and
 // this replica's log. mark is the newest entry known to be committed. After mark, only a same-term conflict
 // counts, because Raft replaces any other uncommitted entries by itself.
-func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time, mark entryID) (c conflict, found bool) {
-	prev := &raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm, AppendedAt: prevStamp}
+func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevAppendTime time.Time, mark entryID) (c conflict, found bool) {
+	prev := &raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm, AppendedAt: prevAppendTime}
 	for _, leaderEntry := range append([]*raft.Log{prev}, a.Entries...) {
 		var localEntry raft.Log
 		switch {
@@ -159,7 +159,7 @@ func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time,
 		case leaderEntry.Index <= mark.index:
 			c, found = g.conflictAt(leaderEntry, mark)
 		case g.stores.log.GetLog(leaderEntry.Index, &localEntry) == nil && localEntry.Term == leaderEntry.Term:
-			c, found = conflict{leaderEntry.Index, true}, stampsDiffer(&localEntry, leaderEntry)
+			c, found = conflict{leaderEntry.Index, true}, appendTimesDiffer(&localEntry, leaderEntry)
 		default:
 			return c, false
 		}
@@ -186,8 +186,8 @@ func (g *Group) termStart(index uint64) uint64 {
 	return index
 }
 
-// stampOf returns the time at which the entry at index was appended. It implements transport.Pacer.Stamp.
-func (g *Group) stampOf(index uint64) time.Time {
+// appendTimeOf returns the time at which the entry at index was appended. It implements transport.Pacer.AppendTime.
+func (g *Group) appendTimeOf(index uint64) time.Time {
 	var l raft.Log
 	if g.stores.log.GetLog(index, &l) != nil {
 		return time.Time{}
@@ -204,7 +204,7 @@ func (g *Group) conflictAt(leaderEntry *raft.Log, mark entryID) (c conflict, fou
 	c.index = leaderEntry.Index
 	var localEntry raft.Log
 	inLog := g.stores.log.GetLog(leaderEntry.Index, &localEntry) == nil
-	if c.sameTerm = inLog && localEntry.Term == leaderEntry.Term && stampsDiffer(&localEntry, leaderEntry); c.sameTerm {
+	if c.sameTerm = inLog && localEntry.Term == leaderEntry.Term && appendTimesDiffer(&localEntry, leaderEntry); c.sameTerm {
 		return c, true
 	}
 	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.
@@ -217,9 +217,9 @@ func (g *Group) conflictAt(leaderEntry *raft.Log, mark entryID) (c conflict, fou
 	return c, localEntry.Term != leaderEntry.Term
 }
 
-// stampsDiffer reports whether two entries were appended at different times. The leader that appends an entry
+// appendTimesDiffer reports whether two entries were appended at different times. The leader that appends an entry
 // sets its timestamp, and every replica stores that timestamp unchanged.
-func stampsDiffer(a, b *raft.Log) bool {
+func appendTimesDiffer(a, b *raft.Log) bool {
 	return !a.AppendedAt.IsZero() && !b.AppendedAt.IsZero() && !a.AppendedAt.Equal(b.AppendedAt)
 }
 

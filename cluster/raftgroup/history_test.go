@@ -156,8 +156,8 @@ func TestSameTermConflictIsReplaced(t *testing.T) {
 }
 
 // checkRequest passes a request to checkHistory only.
-func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
-	return n.group.checkHistory(n.group.raft.Load(), cmd, prevStamp)
+func (n *memNode) checkRequest(cmd any, prevAppendTime time.Time) error {
+	return n.group.checkHistory(n.group.raft.Load(), cmd, prevAppendTime)
 }
 
 func TestCheckHistoryDetectsConflicts(t *testing.T) {
@@ -170,10 +170,10 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 			return a
 		}
 	}
-	var prevStamp time.Time
-	usePrevEntry := func(a *raft.AppendEntriesRequest, l *raft.Log, stampOffset time.Duration) {
+	var prevAppendTime time.Time
+	usePrevEntry := func(a *raft.AppendEntriesRequest, l *raft.Log, appendTimeOffset time.Duration) {
 		a.PrevLogEntry, a.Entries = l.Index, nil
-		prevStamp = l.AppendedAt.Add(stampOffset)
+		prevAppendTime = l.AppendedAt.Add(appendTimeOffset)
 	}
 	snapshotRequest := func(indexOffset uint64, termOffset int) request {
 		return func(l raft.Log) any {
@@ -209,12 +209,12 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 					var last raft.Log
 					clustertest.Must(t, leader.group.stores.log.GetLog(leader.group.LastIndex(), &last))
 					if last.AppendedAt.Nanosecond()%1000 != 123 {
-						t.Fatalf("wal %v: the log rounds the stamp of an entry to %v", wal, last.AppendedAt)
+						t.Fatalf("wal %v: the log rounds the append time of an entry to %v", wal, last.AppendedAt)
 					}
 					n := c.others(leader)[0]
-					prevStamp = time.Time{}
+					prevAppendTime = time.Time{}
 					cmd := q.request(last)
-					err := n.checkRequest(cmd, prevStamp)
+					err := n.checkRequest(cmd, prevAppendTime)
 					if errors.Is(err, ErrDamaged) != q.wantConflict || (n.copies.Load() == 1) != q.wantConflict {
 						t.Errorf("wal %v: %d copies, err = %v", wal, n.copies.Load(), err)
 					}
@@ -248,7 +248,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 // A snapshot does not store the entries' timestamps, but the trailing entries in the log still have them.
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 	t.Parallel()
-	for name, stampOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
+	for name, appendTimeOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, leader := newConvergedCluster(t)
@@ -259,8 +259,8 @@ func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 				clustertest.Must(t, n.group.stores.log.GetLog(n.group.LastIndex(), &last))
 				next := &raft.Log{Index: last.Index + 1, Term: last.Term}
 				a := &raft.AppendEntriesRequest{Term: last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, Entries: []*raft.Log{next}}
-				err := n.checkRequest(a, last.AppendedAt.Add(stampOffset))
-				if conflict := stampOffset != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
+				err := n.checkRequest(a, last.AppendedAt.Add(appendTimeOffset))
+				if conflict := appendTimeOffset != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
 					t.Errorf("%d copies, err = %v", n.copies.Load(), err)
 				}
 			})

@@ -57,7 +57,7 @@ func (g *Group) startRun(replay bool) error {
 		return g.applyLimit(commit, g.unappliedBytesLimit(g.env.commitAheadLimit()))
 	}
 	run.pacer.Allowance, run.pacer.RepeatFor = g.unappliedBytesLimit, g.env.Heartbeat/transport.HeartbeatsPerTimeout // the interval between heartbeats
-	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
+	run.pacer.Trim, run.pacer.AppendTime = g.skipSnapshotted, g.appendTimeOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	run.pacer.Snapshotting = make(chan struct{}, 1)
 	g.wipePending.Store(false)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"warren/internal/loglimit"
 	"warren/storage/segment"
 )
 
@@ -48,9 +49,9 @@ type reclaimRequest struct {
 
 // shortageState is owned by runSnapshots.
 type shortageState struct {
-	lastApplied uint64    // at the last snapshot
-	lastHeld    int64     // after the last snapshot
-	loggedAt    time.Time // of the last failure
+	lastApplied uint64 // at the last snapshot
+	lastHeld    int64  // after the last snapshot
+	failures    loglimit.Limiter
 	askPeersAt  time.Time // see lowestPeerIndex
 }
 
@@ -81,8 +82,7 @@ func (g *Group) serveReclaim(ctx context.Context, r reclaimRequest) {
 	g.reclaiming.Store(false)
 	r.done <- result
 	isExpected := err == nil || ctx.Err() != nil || errors.Is(err, ErrClosed)
-	if !isExpected && time.Since(g.shortage.loggedAt) >= snapshotRetryMax {
-		g.shortage.loggedAt = time.Now()
+	if !isExpected && g.shortage.failures.Due("", snapshotRetryMax) {
 		g.log.Warn("failed to free disk space; retrying", "err", err)
 	}
 }

@@ -56,11 +56,11 @@ func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 		}
 	}
 	switch {
-	case !isStamp(*stampOf(a)):
+	case !isAppendTime(*appendTimeField(a)):
 	case len(data) == 0:
-		body = append(body, *stampOf(a)...)
+		body = append(body, *appendTimeField(a)...)
 	default:
-		data = append(data, *stampOf(a))
+		data = append(data, *appendTimeField(a))
 	}
 	return body, data
 }
@@ -101,10 +101,10 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 	return a, endAppend(&d, a)
 }
 
-// endAppend reads the optional timestamp after a request (see stamp.go), and checks that no bytes remain.
+// endAppend reads the optional timestamp after a request (see appendtime.go), and checks that no bytes remain.
 func endAppend(d *wire.Decoder, a *raft.AppendEntriesRequest) error {
-	if isStamp(d.Rest()) {
-		*stampOf(a) = d.Take(stampBytes)
+	if isAppendTime(d.Rest()) {
+		*appendTimeField(a) = d.Take(appendTimeBytes)
 	}
 	return d.End()
 }

@@ -79,7 +79,7 @@ func canMerge(first, second any) bool {
 		return false
 	case b.PrevLogEntry != last.Index || b.PrevLogTerm != last.Term:
 		return false
-	case isStamp(*stampOf(b)): // it must be compared with the log
+	case isAppendTime(*appendTimeField(b)): // it must be compared with the log
 		return false
 	}
 	return sumBytes(a.Entries)+sumBytes(b.Entries) <= windowBytesMax

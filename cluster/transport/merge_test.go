@@ -67,7 +67,7 @@ func TestOnlyContinuingRequestIsMerged(t *testing.T) {
 		"a gap":                  func(a *raft.AppendEntriesRequest) { *a = *requestAfter(9) },
 		"a repetition":           func(a *raft.AppendEntriesRequest) { *a = *requestAfter(7) },
 		"another previous entry": func(a *raft.AppendEntriesRequest) { a.PrevLogTerm = 2 },
-		"a stamp":                func(a *raft.AppendEntriesRequest) { setPrevStamp(a, time.Unix(1, 0)) },
+		"an append time":         func(a *raft.AppendEntriesRequest) { setPrevAppendTime(a, time.Unix(1, 0)) },
 		"no entries":             func(a *raft.AppendEntriesRequest) { a.Entries = nil },
 		"too many bytes":         func(a *raft.AppendEntriesRequest) { a.Entries[0].Data = make([]byte, windowBytesMax) },
 	} {

@@ -22,9 +22,9 @@ type Pacer struct {
 	// Check, if set, is called with a leader's request before Limit, and rejects it by returning an error.
 	// prev is the time at which the leader appended the request's previous entry, or the zero time.
 	Check func(cmd any, prev time.Time) error
-	// Stamp, if set, returns when an entry of this replica's log was appended, or the zero time if that is
+	// AppendTime, if set, returns when an entry of this replica's log was appended, or the zero time if that is
 	// unknown. The replication goroutines call it.
-	Stamp func(index uint64) time.Time
+	AppendTime func(index uint64) time.Time
 	// Trim, if set, removes the entries of a request that the replica's snapshot covers. Raft cannot compare
 	// them with its log, and does not need to.
 	Trim func(a *raft.AppendEntriesRequest)
@@ -165,7 +165,7 @@ func (p *Pacer) runCheck(cmd any) error {
 		return nil
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
-		return p.Check(cmd, prevStamp(a))
+		return p.Check(cmd, prevAppendTime(a))
 	}
 	return p.Check(cmd, time.Time{})
 }

@@ -24,8 +24,8 @@ import (
 //   - The follower's Raft accepts a part only if it has the part's previous entry. It therefore rejects a part that
 //     overtakes another, or follows one that was lost or rejected.
 //   - Raft sees a success only if the follower has accepted every part.
-//   - A part with a stamp is sent alone. The follower may reject it although the index and the term of its previous entry
-//     match (see stamp.go), and would then accept the next part, which has no stamp, on top of a log that differs.
+//   - A part with an append time is sent alone. The follower may reject it although the index and the term of its previous entry
+//     match (see appendtime.go), and would then accept the next part, which has no append time, on top of a log that differs.
 const (
 	// partBytesMax limits the entries of a part, unless it has only one. The follower reads such a part into a pooled
 	// buffer, whereas it allocates and copies a larger one several times.
@@ -41,7 +41,7 @@ const (
 // appendInParts sends a request from Raft as one or more smaller requests.
 func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	parts := splitRequest(a, tuning.Lower(t.Limits.AppendPartBytes, partBytesMax))
-	t.addStamp(to, &parts[0])
+	t.addAppendTime(to, &parts[0])
 
 	return t.retryWhileAbsent(to, a.Term, func() error {
 		if len(a.Entries) == 0 {
@@ -57,11 +57,11 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 	})
 }
 
-// splitRequest returns the parts of a request: at least one. They have no stamps.
+// splitRequest returns the parts of a request: at least one. They have no append times.
 func splitRequest(a *raft.AppendEntriesRequest, partBytes int) []raft.AppendEntriesRequest {
 	var parts []raft.AppendEntriesRequest
 	part := *a
-	*stampOf(&part) = nil
+	*appendTimeField(&part) = nil
 
 	for rest := a.Entries; ; {
 		n := countFitting(rest, partBytes)
@@ -101,7 +101,7 @@ func sumBytes(entries []*raft.Log) int {
 // measureWindow returns how many of the parts may be in flight together, at least one, and the size of their entries.
 func measureWindow(parts []raft.AppendEntriesRequest, windowBytes int) (count, bytes int) {
 	count, bytes = 1, sumBytes(parts[0].Entries)
-	if isStamp(*stampOf(&parts[0])) {
+	if isAppendTime(*appendTimeField(&parts[0])) {
 		return count, bytes
 	}
 

@@ -145,11 +145,11 @@ func TestWindowOfPartsTakesOneRoundTrip(t *testing.T) {
 	})
 }
 
-// A follower that rejects the stamp could accept the next part, so that part waits for the response.
-func TestStampedPartIsSentAlone(t *testing.T) {
+// A follower that rejects the append time could accept the next part, so that part waits for the response.
+func TestAppendTimeedPartIsSentAlone(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := newDistantPeer(t)
-		p.SetPacer(&Pacer{Stamp: func(uint64) time.Time { return time.Unix(1, 0) }})
+		p.SetPacer(&Pacer{AppendTime: func(uint64) time.Time { return time.Unix(1, 0) }})
 		if accepted, err := p.send(3, partBytesMax); !accepted {
 			t.Fatalf("not accepted: %v", err)
 		}

@@ -158,9 +158,9 @@ func (b *Broker) Ready(name string) int {
 	return 0
 }
 
-// Recall requeues all unacknowledged deliveries of a queue's consumers, as a consumer timeout does, and
+// Revoke requeues all unacknowledged deliveries of a queue's consumers, as a consumer timeout does, and
 // delivers them again.
-func (b *Broker) Recall(name string) {
+func (b *Broker) Revoke(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queues[name]
@@ -174,7 +174,7 @@ func (b *Broker) Recall(name string) {
 		for _, seq := range seqs {
 			q.settle(seq, mq.Requeue)
 		}
-		c.sink.(mq.Recaller).Recalled(seqs)
+		c.sink.(mq.Revoker).Revoked(seqs)
 	}
 	q.dispatch()
 }

@@ -3,11 +3,11 @@ package spool
 import (
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"warren/internal/blockfile"
+	"warren/internal/loglimit"
 )
 
 const (
@@ -22,16 +22,11 @@ type blockFile struct {
 	log         *slog.Logger
 	storedBytes atomic.Int64
 	writes      atomic.Uint64
-
-	mu          sync.Mutex
-	lastWarning time.Time
+	warnings    loglimit.Limiter
 }
 
 func (f *blockFile) warnWriteFailure(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if time.Since(f.lastWarning) >= warnInterval {
-		f.lastWarning = time.Now()
+	if f.warnings.Due("", warnInterval) {
 		f.log.Warn("failed to write the spool file; deliveries pause and transactions fail while their memory is full", "err", err)
 	}
 }

@@ -70,19 +70,19 @@ func (s *subscription) Deliver(d mq.Delivery) {
 	o.addAfterStartLocked(s, it)
 }
 
-// Recalled implements mq.Recaller.
-func (s *subscription) Recalled(seqs []mq.Seq) { s.Recall(seqs, 0) }
+// Revoked implements mq.Revoker.
+func (s *subscription) Revoked(seqs []mq.Seq) { s.Revoke(seqs, 0) }
 
-// Recall implements mq.CountingRecaller.
-func (s *subscription) Recall(seqs []mq.Seq, _ time.Duration) (unsent int) {
+// Revoke implements mq.CountingRevoker.
+func (s *subscription) Revoke(seqs []mq.Seq, _ time.Duration) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	state := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
-	state.unacked.Recall(s.deliveryConsumerID, seqs, func(tag uint64, u *unackedDelivery) {
+	state.unacked.Revoke(s.deliveryConsumerID, seqs, func(tag uint64, u *unackedDelivery) {
 		wasSent := u.taken.Swap(true)
 		if !wasSent {
-			state.unacked.ForgetRecalled(tag)
+			state.unacked.ForgetRevoked(tag)
 			unsent++
 		}
 	})
@@ -203,7 +203,7 @@ func (o *writeQueue) checkUnacked(id messageID) error {
 	state := &o.deliveries
 	u, ok := state.unacked.Get(id.tag)
 	switch {
-	case ok && u.subscription.consumerTag == id.consumerTag, !ok && state.unacked.MayBeRecalled(id.tag):
+	case ok && u.subscription.consumerTag == id.consumerTag, !ok && state.unacked.MayBeRevoked(id.tag):
 		return nil
 	case state.subscriptions[id.consumerTag] == nil:
 		return rejection("Subscription not found", "Message with id %q has no subscription", id.text)
@@ -211,27 +211,27 @@ func (o *writeQueue) checkUnacked(id messageID) error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", id.tag)
 }
 
-// takeUnacked removes a delivery and appends it to dst, or returns it as late if it was recalled. With ack:client it
+// takeUnacked removes a delivery and appends it to dst, or returns it as late if it was revoked. With ack:client it
 // also takes the older deliveries of the same subscription. It ignores a tag that is settled.
 func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) (held, late []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
-	late = o.takeRecalledLocked(tag)
+	late = o.takeRevokedLocked(tag)
 	return o.takeUnackedLocked(dst, tag), late
 }
 
-func (o *writeQueue) takeRecalledLocked(tag uint64) []mq.Held {
+func (o *writeQueue) takeRevokedLocked(tag uint64) []mq.Held {
 	unacked := &o.deliveries.unacked
 	u, ok := unacked.Get(tag)
 	if !ok {
-		u, ok = unacked.GetRecalled(tag)
+		u, ok = unacked.GetRevoked(tag)
 	}
 	if !ok || u.subscription.mode != ackClient {
-		return unacked.TakeRecalled(tag, tag, nil)
+		return unacked.TakeRevoked(tag, tag, nil)
 	}
 	s, first := u.subscription, u.subscription.lastSettledTag+1
 	s.lastSettledTag = tag
-	return unacked.TakeRecalled(first, tag, func(older *unackedDelivery) bool { return older.subscription == s })
+	return unacked.TakeRevoked(first, tag, func(older *unackedDelivery) bool { return older.subscription == s })
 }
 
 func (o *writeQueue) takeUnackedLocked(dst []mq.Held, tag uint64) []mq.Held {
@@ -260,14 +260,14 @@ func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 }
 
 // isAtomic reports whether a delivery is from a queue with atomic transactions, or may have been before it was
-// recalled.
+// revoked.
 func (o *writeQueue) isAtomic(tag uint64) bool {
 	o.Lock()
 	defer o.Unlock()
 	if u, ok := o.deliveries.unacked.Get(tag); ok {
 		return u.subscription.deliveryConsumerID.IsAtomic()
 	}
-	return o.deliveries.unacked.MayCoverAtomicRecall(tag, false)
+	return o.deliveries.unacked.MayCoverAtomicRevocation(tag, false)
 }
 
 // takeSettled removes the deliveries that an atomic transaction settles. If the client may have lost one of them,
@@ -277,7 +277,7 @@ func (o *writeQueue) takeSettled(staged []stagedSettlement) (settlements []mq.Se
 	defer o.Unlock()
 	unacked := &o.deliveries.unacked
 	for _, s := range staged {
-		if u, ok := unacked.Get(s.tag); s.atomic && (!ok || unacked.MayCoverAtomicRecall(s.tag, u.subscription.mode == ackClient)) {
+		if u, ok := unacked.Get(s.tag); s.atomic && (!ok || unacked.MayCoverAtomicRevocation(s.tag, u.subscription.mode == ackClient)) {
 			return nil, false
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/frontend/stamp"
+	"warren/frontend/intercept"
 	"warren/node/settings"
 )
 
@@ -138,7 +138,7 @@ func TestReplyToRouting(t *testing.T) {
 }
 
 func TestHeadersMapToAMQPProperties(t *testing.T) {
-	withNode(t, func(c *settings.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.Interceptors.Node = intercept.Overwrite }, func(t *testing.T, tc testCluster) {
 		tc.connect().sendWithReceipt("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
 			"persistent:true", "priority:7", "correlation-id:c", "reply-to:r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000",
 			"type:t", "user-id:guest", "app-id:app", `a\cb:c\nd`)

@@ -32,7 +32,7 @@ func (s *State) compactedQueueDeclare(op CompactedQueueDeclare) Result {
 	if err := s.checkPlacement(op.Group, 0, false); err != nil {
 		return errResult(err)
 	}
-	q := &Queue{ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: RoleCompacted}
+	q := &Queue{ID: mq.QueueID(s.opSerial), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: RoleCompacted}
 	s.indexQueue(q)
 	s.emit(QueueCreated{q})
 	return Result{Value: true}

@@ -19,7 +19,7 @@ func WithDefinitions(v *View, changes []byte) (*View, error) {
 		s = stateFromView(v)
 	}
 	s.index++
-	s.opStamp = s.index << 12
+	s.opSerial = s.index << 12
 	err := s.changeDefinitions(changes)
 	return s.View(), err
 }
@@ -137,7 +137,7 @@ func (s *State) changeExchangeDefinition(x *Exchange, deleted bool) {
 	if old, ok := s.exchanges.get(key); ok {
 		x.bindings = old.bindings
 	}
-	x.Version = cmp.Or(x.Version, s.opStamp)
+	x.Version = cmp.Or(x.Version, s.opSerial)
 	x.setPolicies(s.policiesOf(x.VHost).match(ApplyToExchanges, x.Name))
 	changeRecord(&s.exchanges, key, x, deleted)
 }

@@ -13,8 +13,8 @@
 //   - Apply is deterministic: the same log gives the same snapshot bytes on every node.
 //   - A record is never modified once a View contains it. A change stores a new record.
 //   - An entry that is logged in a term other than the one it was decided in has no effect.
-//   - Queue IDs, exchange versions and relocation attempts are stamps: log index << 12 | operation number.
-//     The ID of an unlogged queue is a stamp that no operation has (unlogged.go).
+//   - Queue IDs, exchange versions and relocation attempts are serials: log index << 12 | operation number.
+//     The ID of an unlogged queue is a serial that no operation has (unlogged.go).
 //   - Effective policy arguments are derived. Snapshots omit them, and Restore recomputes them.
 //   - A new operation or format is used only from its feature level on (level.go).
 package meta

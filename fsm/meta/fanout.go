@@ -34,7 +34,7 @@ func (s *State) fanoutDeclare(op FanoutDeclare) Result {
 	if i := slices.IndexFunc(x.fanoutQueues, func(q *Queue) bool { return q.Owner == op.Owner }); i >= 0 {
 		return Result{Value: Declared{Queue: x.fanoutQueues[i]}}
 	}
-	q := &Queue{ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Exchange, Group: mq.LocalGroup(op.Owner), Owner: op.Owner, Role: RoleFanout}
+	q := &Queue{ID: mq.QueueID(s.opSerial), VHost: op.VHost, Name: op.Exchange, Group: mq.LocalGroup(op.Owner), Owner: op.Owner, Role: RoleFanout}
 	if err := s.checkPlacement(q.Group, q.Owner, false); err != nil {
 		return errResult(err)
 	}

@@ -46,7 +46,7 @@ func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareWithQueue) Result {
 	if r.Err != nil || r.Value == false {
 		return r
 	}
-	q := &Queue{ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: op.Role}
+	q := &Queue{ID: mq.QueueID(s.opSerial), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: op.Role}
 	s.indexQueue(q)
 	s.emit(QueueCreated{q})
 	return r

@@ -126,7 +126,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 		return errResult(err)
 	}
 	next := *q
-	next.Leaving = &Leaving{op.To, s.opStamp}
+	next.Leaving = &Leaving{op.To, s.opSerial}
 	s.indexQueue(&next)
 	return Result{}
 }

@@ -54,8 +54,8 @@ type State struct {
 
 	// State of the operation being applied.
 
-	opStamp              uint64 // index << 12 | number of the operation
-	unusedStamp          uint64 // the entry's first stamp that no operation or Reservation has
+	opSerial             uint64 // index << 12 | number of the operation
+	unusedSerial         uint64 // the entry's first serial that no operation or Reservation has
 	term                 uint64 // the Raft term of the entry
 	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
 	previousIndex        uint64 // of the entry before
@@ -151,12 +151,12 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		return results, nil, nil
 	}
 	s.nowMs = max(s.nowMs, nowMs)
-	s.term, s.incarnationBegun, s.unusedStamp = term, false, index<<12+uint64(len(ops))
+	s.term, s.incarnationBegun, s.unusedSerial = term, false, index<<12+uint64(len(ops))
 	s.changes = nil
 	s.advanceLineage(ops)
 	users, unrecoverable := authorsOfOps(ops), findUnrecoverable(ops)
 	for i := 0; i < len(ops); i++ {
-		s.opStamp, s.author = index<<12|uint64(i), users[i]
+		s.opSerial, s.author = index<<12|uint64(i), users[i]
 		results[i] = s.applyAndRecord(ops[i], unrecoverable != nil && unrecoverable[i])
 		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
 			for range min(c.guardedCount(), uint64(len(ops)-1-i)) {
@@ -249,7 +249,7 @@ func (s *State) apply(op Op) Result {
 	case FanoutDeclare:
 		return s.fanoutDeclare(op)
 	case QueueDeclare:
-		return s.queueDeclare(op, mq.QueueID(s.opStamp))
+		return s.queueDeclare(op, mq.QueueID(s.opSerial))
 	case QueueDelete:
 		return s.queueDelete(op)
 	case QueueLeave:

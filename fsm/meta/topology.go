@@ -84,7 +84,7 @@ func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 	x := &Exchange{
 		VHost: op.VHost, Name: op.Name, Type: op.Type,
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal,
-		Args: op.Args, Version: s.opStamp, bindings: newBindingSet(),
+		Args: op.Args, Version: s.opSerial, bindings: newBindingSet(),
 	}
 	x.setPolicies(s.policiesOf(x.VHost).match(ApplyToExchanges, x.Name))
 	s.exchanges.put(nameKey(x.VHost, x.Name), x)
@@ -294,16 +294,16 @@ func (s *State) removeBinding(b *Binding) {
 }
 
 // mutableExchange updates the Version of an exchange and returns a record that no View shares. It
-// returns nil if the exchange does not exist. An unlogged change has no stamp, and keeps the Version.
+// returns nil if the exchange does not exist. An unlogged change has no serial, and keeps the Version.
 func (s *State) mutableExchange(vhost, name string) *Exchange {
 	key := nameKey(vhost, name)
 	x, ok := s.exchanges.get(key)
 	if !ok {
 		return nil
 	}
-	if x.Version != s.opStamp {
+	if x.Version != s.opSerial {
 		next := *x
-		next.Version = max(x.Version, s.opStamp)
+		next.Version = max(x.Version, s.opSerial)
 		x = &next
 		s.exchanges.put(key, x)
 	}

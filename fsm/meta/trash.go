@@ -67,7 +67,7 @@ const (
 type TrashEntry struct {
 	ID     mq.TrashID
 	Kind   TrashKind
-	Stamp  uint64 // of the operation; see DeclaredAt
+	Serial uint64 // of the operation; see DeclaredAt
 	AtMs   int64
 	Author string
 
@@ -96,7 +96,7 @@ type KeptQueue struct {
 func (e *TrashEntry) IsDeletion() bool { return e.Kind < TrashedByPolicy }
 
 // Index returns the metadata index at which the entry was created.
-func (e *TrashEntry) Index() uint64 { return e.Stamp >> 12 }
+func (e *TrashEntry) Index() uint64 { return e.Serial >> 12 }
 
 // Queue returns one of the entry's queues, or nil.
 func (e *TrashEntry) Queue(id mq.QueueID) *KeptQueue {
@@ -151,7 +151,7 @@ func (v *View) PolicyTrashOf(q *Queue) (latest *TrashEntry) {
 	}
 
 	change := findRecord(v.trashIndex, changeTrashKey(q.ID))
-	if change != nil && (latest == nil || latest.Stamp < change.Stamp) {
+	if change != nil && (latest == nil || latest.Serial < change.Serial) {
 		latest = change
 	}
 
@@ -192,7 +192,7 @@ func (e *TrashEntry) indexKeys() (keys [][]byte) {
 	keyOf := keptQueueKey
 	switch e.Kind {
 	case TrashedByPolicy:
-		return [][]byte{append(policyTrashPrefix(e.VHost), numberKey(e.Stamp)...)}
+		return [][]byte{append(policyTrashPrefix(e.VHost), numberKey(e.Serial)...)}
 	case TrashedByChange:
 		keyOf = changeTrashKey
 	}
@@ -222,7 +222,7 @@ func (s *State) removeTrash(e *TrashEntry) {
 func (e *TrashEntry) layout(c *fields.Codec) {
 	c.Uint(&e.ID)
 	c.UpTo(TrashedByChange, &e.Kind)
-	c.Uint(&e.Stamp)
+	c.Uint(&e.Serial)
 	c.Int(&e.AtMs)
 	c.Text(&e.Author, &e.VHost, &e.Name)
 	c.Uint(&e.VHostVersion)

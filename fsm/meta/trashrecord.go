@@ -153,7 +153,7 @@ func (s *State) newQueueRecorder(q *Queue, kind TrashKind) *trashRecorder {
 func (s *State) newRecorderOf(kind TrashKind, vhost, name string) *trashRecorder {
 	return &trashRecorder{entry: TrashEntry{
 		Kind:         kind,
-		Stamp:        s.opStamp,
+		Serial:       s.opSerial,
 		AtMs:         s.nowMs,
 		Author:       s.author,
 		VHost:        vhost,
@@ -337,7 +337,7 @@ func (s *State) recordPolicy(r *trashRecorder, isUnrecoverable bool) {
 func (s *State) addTrash(e *TrashEntry) {
 	slices.SortFunc(e.Queues, func(a, b KeptQueue) int { return cmp.Compare(a.ID, b.ID) })
 
-	for e.ID = mq.TrashIDOf(e.Stamp); s.trashEntry(e.ID) != nil; {
+	for e.ID = mq.TrashIDOf(e.Serial); s.trashEntry(e.ID) != nil; {
 		e.ID = mq.TrashIDOf(uint64(e.ID) + 1)
 	}
 	s.putTrash(e)

@@ -113,10 +113,10 @@ func (s *State) absorbPartitions(r *trashRecorder) {
 		return
 	}
 
-	for stamp := s.index << 12; stamp < s.opStamp; stamp++ {
-		e := s.trashEntry(mq.TrashIDOf(stamp))
+	for serial := s.index << 12; serial < s.opSerial; serial++ {
+		e := s.trashEntry(mq.TrashIDOf(serial))
 		isOfStream := e != nil && e.Kind == TrashedQueue && len(e.Queues) == 1 && e.Queues[0].Group.Streams()
-		if !isOfStream || e.Stamp != stamp || e.VHostVersion != r.entry.VHostVersion || e.VHost != r.entry.VHost {
+		if !isOfStream || e.Serial != serial || e.VHostVersion != r.entry.VHostVersion || e.VHost != r.entry.VHost {
 			continue
 		}
 

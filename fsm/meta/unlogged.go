@@ -35,7 +35,7 @@ const ReservedIDs = 512
 type Reservation struct {
 	Owner  mq.IncarnationID
 	Number uint64     // chosen by the owner, and higher for each reservation
-	First  mq.QueueID // the first of ReservedIDs stamps of the entry that has the Reserve
+	First  mq.QueueID // the first of ReservedIDs serials of the entry that has the Reserve
 }
 
 // Has reports whether id is one of the reserved IDs.
@@ -49,7 +49,7 @@ type Unlogged struct {
 
 type (
 	// Reserve begins a Reservation. It has no effect if the incarnation has ended or has a reservation with
-	// the same or a higher Number, or if the entry has too few unused stamps.
+	// the same or a higher Number, or if the entry has too few unused serials.
 	Reserve struct {
 		Owner  mq.IncarnationID
 		Number uint64
@@ -167,12 +167,12 @@ func (v *View) ReservationOf(q *Queue) (r Reservation, unlogged bool) {
 func (s *State) reserve(op Reserve) Result {
 	_, live := s.incarnationIDs.get(numberKey(uint64(op.Owner)))
 	old, exists := findReservation(s.settings.tree, op.Owner)
-	if !live || exists && old.Number >= op.Number || s.unusedStamp+ReservedIDs > (s.index+1)<<12 {
+	if !live || exists && old.Number >= op.Number || s.unusedSerial+ReservedIDs > (s.index+1)<<12 {
 		return Result{Value: false}
 	}
 	key := reservationKey(op.Owner)
-	s.settings.put(key, &Setting{string(key), fmt.Sprintf("%d %d", op.Number, s.unusedStamp)})
-	s.unusedStamp += ReservedIDs
+	s.settings.put(key, &Setting{string(key), fmt.Sprintf("%d %d", op.Number, s.unusedSerial)})
+	s.unusedSerial += ReservedIDs
 	return Result{Value: true}
 }
 

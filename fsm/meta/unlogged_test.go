@@ -23,7 +23,7 @@ func newStateWithIncarnation(t *testing.T) (*State, mq.IncarnationID) {
 	return s, results[2].Value.(mq.IncarnationID)
 }
 
-func TestReservedIDsAreUnusedStampsOfTheirEntry(t *testing.T) {
+func TestReservedIDsAreUnusedSerialsOfTheirEntry(t *testing.T) {
 	s, owner := newStateWithIncarnation(t)
 	var ops []Op
 	for number := range uint64(8) {

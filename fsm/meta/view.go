@@ -248,7 +248,7 @@ func findRecord[T any](t tree[*T], key []byte) *T {
 func (v *View) With(op Op) (*View, Result) {
 	s := stateFromView(v)
 	s.index++
-	s.opStamp = s.index << 12
+	s.opSerial = s.index << 12
 	r := s.apply(op)
 	s.autoDeleteExchanges()
 	return s.View(), r

@@ -56,9 +56,10 @@ func (s *State) applyDependencies(set dependency.Set, term uint64, entryMs int64
 // Position identifies the last entry. It is zero until the group records dependencies.
 func (s *State) Position() dependency.Position { return s.terms.Last() }
 
-// DependencyReport describes the group. The result is valid until the next Apply.
+// DependencyReport describes the group. Later entries do not change the result.
 func (s *State) DependencyReport() dependency.Report {
-	r := dependency.Report{Set: s.dependencies, History: s.terms, Passive: s.IsPassive()}
+	r := dependency.Report{Set: s.dependencies, History: slices.Clone(s.terms), Passive: s.IsPassive()}
+	r.Needs = slices.Clone(r.Needs)
 	if s.mirror != nil {
 		r.Round = s.mirror.round
 	}

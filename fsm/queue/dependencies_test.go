@@ -43,3 +43,23 @@ func TestEntryNeedsAreReadBeforeApply(t *testing.T) {
 		}
 	}
 }
+
+// A report is encoded after the shard's lock is released.
+func TestDependencyReportOutlastsLaterEntries(t *testing.T) {
+	s := New()
+	need := func(count uint64) {
+		t.Helper()
+		wanted := dependency.Set{Needs: []dependency.Need{{Group: 3, Position: dependency.Position{Term: 1, Count: count}}}}
+		if err := s.Apply(2, s.AppendDependencies(AppendEntry(nil, 2, 7), &wanted), &Effects{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	need(5)
+	report := s.DependencyReport()
+	need(6)
+
+	if report.Needs[0].Position.Count != 5 || report.History.Last().Count != 1 {
+		t.Errorf("the report has become %+v", report)
+	}
+}

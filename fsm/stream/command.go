@@ -23,7 +23,7 @@ const (
 
 	// See trash.go.
 	commandTrimObserved   = 13 // uvarint from | uvarint first offset
-	commandTrimToTrash    = 14 // uvarint first offset | uvarint stamp | queue.Trashing
+	commandTrimToTrash    = 14 // uvarint first offset | uvarint serial | queue.Trashing
 	commandUndo           = 15 // uvarint entry | uvarint into
 	commandStopJoin       = 16 // uvarint entry | uvarint into
 	commandSetJoined      = 17 // uvarint entry | uvarint into | uvarint next
@@ -108,7 +108,7 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 			return nil
 		}
 	case commandMirror:
-		if s.applyMirrorCommand(id, &p, fx) {
+		if s.applyMirrorCommand(id, p.Rest(), fx) {
 			return nil
 		}
 	case commandRescue:
@@ -123,7 +123,7 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 			return nil
 		}
 	default:
-		if s.applyTrashCommand(at, id, kind, &p, fx) {
+		if s.applyTrashCommand(at, id, kind, p.Rest(), fx) {
 			return nil
 		}
 	}

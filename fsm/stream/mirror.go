@@ -100,7 +100,8 @@ func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effect
 // DropStaged removes the staged chunks of a stream.
 func (s *State) DropStaged(id mq.QueueID, fx *Effects) { s.Delete(stagingID(id), fx) }
 
-func (s *State) applyMirrorCommand(id mq.QueueID, p *fields.Reader, fx *Effects) (ok bool) {
+func (s *State) applyMirrorCommand(id mq.QueueID, body []byte, fx *Effects) (ok bool) {
+	p := fields.Read(body)
 	var head mirrorHead
 	p.Decode(head.layout)
 	if p.Err() != nil {

@@ -38,8 +38,8 @@ type Join struct {
 
 // trash is the part of a Stream that serves the trash.
 type trash struct {
-	sets        []KeptSet // oldest first
-	policyStamp uint64    // see Stream.PolicyStamp
+	sets         []KeptSet // oldest first
+	policySerial uint64    // see Stream.PolicySerial
 
 	deletion     mq.TrashID // the entry to which deletionJoin belongs
 	deletionJoin Join
@@ -51,10 +51,10 @@ func TrimObserved(from, first uint64) mq.Content {
 	return trashCommand{kind: commandTrimObserved, from: from, first: first}.encode()
 }
 
-// TrimToTrash is like Trim, but keeps the segments. stamp dates the policy's change. Only the first command for a
+// TrimToTrash is like Trim, but keeps the segments. serial dates the policy's change. Only the first command for a
 // change has an effect, even if it trims nothing.
-func TrimToTrash(first, stamp uint64, t *queue.Trashing) mq.Content {
-	return trashCommand{kind: commandTrimToTrash, first: first, stamp: stamp, trashing: *t}.encode()
+func TrimToTrash(first, serial uint64, t *queue.Trashing) mq.Content {
+	return trashCommand{kind: commandTrimToTrash, first: first, serial: serial, trashing: *t}.encode()
 }
 
 // Undo returns the command that puts a set back at its offsets or, if that is not possible, starts to append it to a
@@ -85,12 +85,12 @@ func Erase(entry mq.TrashID, sparesUndo bool) mq.Content {
 
 // trashCommand is any of the commands above. Its kind selects the fields.
 type trashCommand struct {
-	kind               byte
-	from, first, stamp uint64
-	trashing           queue.Trashing
-	entry              mq.TrashID
-	join               Join
-	sparesUndo         bool
+	kind                byte
+	from, first, serial uint64
+	trashing            queue.Trashing
+	entry               mq.TrashID
+	join                Join
+	sparesUndo          bool
 }
 
 func (x *trashCommand) layout(c *fields.Codec) {
@@ -98,7 +98,7 @@ func (x *trashCommand) layout(c *fields.Codec) {
 	case commandTrimObserved:
 		c.Uint(&x.from, &x.first)
 	case commandTrimToTrash:
-		c.Uint(&x.first, &x.stamp)
+		c.Uint(&x.first, &x.serial)
 		x.trashing.Layout(c)
 	case commandUndo, commandStopJoin:
 		c.Uint(&x.entry)
@@ -117,9 +117,9 @@ func (x *trashCommand) layout(c *fields.Codec) {
 func (x trashCommand) encode() mq.Content { return fields.Encode(beginCommand(nil, x.kind), x.layout) }
 
 // applyTrashCommand reports whether the command is one of this file, and well formed.
-func (s *State) applyTrashCommand(at LogEntry, id mq.QueueID, kind byte, p *fields.Reader, fx *Effects) bool {
+func (s *State) applyTrashCommand(at LogEntry, id mq.QueueID, kind byte, body []byte, fx *Effects) bool {
 	x := trashCommand{kind: kind}
-	if fields.DecodeAll(p.Rest(), x.layout) != nil {
+	if fields.DecodeAll(body, x.layout) != nil {
 		return false
 	}
 
@@ -127,7 +127,7 @@ func (s *State) applyTrashCommand(at LogEntry, id mq.QueueID, kind byte, p *fiel
 	case commandTrimObserved:
 		st.trimObserved(x.from, x.first, fx)
 	case commandTrimToTrash:
-		st.trimToTrash(at, x.first, x.stamp, x.trashing)
+		st.trimToTrash(at, x.first, x.serial, x.trashing)
 	case commandUndo:
 		st.undo(x.entry, x.join.Into)
 	case commandStopJoin:
@@ -148,11 +148,11 @@ func (st *Stream) trimObserved(from, first uint64, fx *Effects) {
 	}
 }
 
-func (st *Stream) trimToTrash(at LogEntry, first, stamp uint64, t queue.Trashing) {
-	if stamp <= st.trash.policyStamp || st.KeptSet(t.Entry) != nil {
+func (st *Stream) trimToTrash(at LogEntry, first, serial uint64, t queue.Trashing) {
+	if serial <= st.trash.policySerial || st.KeptSet(t.Entry) != nil {
 		return
 	}
-	st.trash.policyStamp = stamp
+	st.trash.policySerial = serial
 
 	if segments := st.detachBelow(first); len(segments) > 0 {
 		st.trash.sets = append(st.trash.sets, KeptSet{Trashing: t, AtMs: at.NowMs, Segments: segments, End: st.segments[0].First})
@@ -238,8 +238,8 @@ func (st *Stream) Keeps(id chunk.SegmentID) bool {
 	return st != nil && slices.ContainsFunc(st.KeptSegments(), func(s Segment) bool { return s.SegmentID == id })
 }
 
-// PolicyStamp returns the stamp of the latest TrimToTrash. Later trims for that policy are ordinary retention.
-func (st *Stream) PolicyStamp() uint64 { return st.trash.policyStamp }
+// PolicySerial returns the serial of the latest TrimToTrash. Later trims for that policy are ordinary retention.
+func (st *Stream) PolicySerial() uint64 { return st.trash.policySerial }
 
 // Adjoins reports whether the stream begins where a set ends.
 func (st *Stream) Adjoins(set *KeptSet) bool {
@@ -285,7 +285,7 @@ func bytesOf(segments []Segment) (bytes int64) {
 }
 
 func (st *Stream) hasTrash() bool {
-	return len(st.trash.sets) > 0 || st.trash.policyStamp != 0 || st.trash.deletion != 0 || st.trash.deletionJoin != Join{}
+	return len(st.trash.sets) > 0 || st.trash.policySerial != 0 || st.trash.deletion != 0 || st.trash.deletionJoin != Join{}
 }
 
 func (st *Stream) digestTrash() uint64 {
@@ -297,7 +297,7 @@ func (st *Stream) digestTrash() uint64 {
 
 func (st *Stream) trashLayout(c *fields.Codec) {
 	t := &st.trash
-	c.Uint(&t.policyStamp)
+	c.Uint(&t.policySerial)
 	c.Uint(&t.deletion)
 	t.deletionJoin.layout(c)
 

@@ -21,17 +21,15 @@ const (
 var (
 	start   = time.Now()
 	machine = clock{
-		monotonic:   func() time.Duration { return origin + time.Since(start) },
-		isSimulated: isSimulated,
-		system:      reference{read: readSystemClock},
-		wall:        reference{read: func() time.Duration { return time.Duration(time.Now().UnixNano()) }},
+		monotonic: func() time.Duration { return origin + time.Since(start) },
+		system:    reference{read: readSystemClock},
+		wall:      reference{read: func() time.Duration { return time.Duration(time.Now().UnixNano()) }},
 	}
 )
 
 // clock is the monotonic clock, corrected by what two other clocks have gained on it.
 type clock struct {
-	monotonic   func() time.Duration
-	isSimulated func() bool
+	monotonic func() time.Duration
 
 	comparedAt atomic.Int64 // the monotonic clock before the last comparison; stored after its results
 	suspended  atomic.Int64
@@ -45,7 +43,7 @@ type clock struct {
 func (c *clock) now() Instant {
 	now, compared := c.readMonotonic()
 	if !compared {
-		if c.isSimulated() {
+		if activeSimulation() != nil {
 			return simulatedNow()
 		}
 		now = c.compare()
@@ -54,8 +52,8 @@ func (c *clock) now() Instant {
 }
 
 func (c *clock) suspendedTotal() time.Duration {
-	if c.isSimulated() {
-		return simulatedSuspensions()
+	if s := activeSimulation(); s != nil {
+		return s.Suspensions()
 	}
 	c.now()
 	return time.Duration(c.suspended.Load())

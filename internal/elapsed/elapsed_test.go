@@ -3,8 +3,6 @@ package elapsed
 import (
 	"testing"
 	"time"
-
-	"warren/internal/simtime"
 )
 
 // fakeMachine has three clocks that a test sets.
@@ -19,7 +17,6 @@ type fakeMachine struct {
 func newFakeMachine() *fakeMachine {
 	m := &fakeMachine{monotonicTime: origin, systemTime: time.Hour, wallTime: 5 * origin, inSystemCall: func() {}}
 	m.monotonic = func() time.Duration { return m.monotonicTime }
-	m.isSimulated = func() bool { return false }
 	m.wall.read = func() time.Duration { return m.wallTime }
 	m.system.read = func() time.Duration {
 		m.systemCalls++
@@ -115,20 +112,9 @@ func TestFrequentReadsShareSystemCalls(t *testing.T) {
 	}
 }
 
-func TestFollowsSimulatedTime(t *testing.T) {
-	Now()
-	simtime.Test(t, func(t *testing.T) {
-		before := Now()
-		time.Sleep(time.Hour)
-		if Since(before) != time.Hour || MaxSince(before) != time.Hour {
-			t.Errorf("Since = %v and MaxSince = %v, want 1h", Since(before), MaxSince(before))
-		}
-	})
-}
-
 func TestFollowsRealTime(t *testing.T) {
 	outer, before := time.Now(), Now()
-	time.Sleep(2 * minJump)
+	<-time.After(2 * minJump)
 	if got, limit := Since(before), time.Since(outer); got < 2*minJump || got > limit {
 		t.Errorf("Since = %v, want %v to %v", got, 2*minJump, limit)
 	}

@@ -1,17 +1,18 @@
-package elapsed
+package elapsed_test
 
 import (
 	"testing"
 	"time"
 
+	"warren/internal/elapsed"
 	"warren/internal/simtime"
 	"warren/internal/tick"
 )
 
 // startTimer returns a Timer of a minute, and a function that waits for it and returns the monotonic time since its start.
-func startTimer() (_ *Timer, await func() time.Duration) {
+func startTimer() (_ *elapsed.Timer, await func() time.Duration) {
 	began, expired := time.Now(), make(chan time.Duration, 1)
-	timer := AfterFunc(Now().Add(time.Minute), func() { expired <- time.Since(began) })
+	timer := elapsed.AfterFunc(elapsed.Now().Add(time.Minute), func() { expired <- time.Since(began) })
 	return timer, func() time.Duration { return <-expired }
 }
 
@@ -19,8 +20,8 @@ func TestTimerExpiresAtExtendedEndDespiteStep(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const total = time.Hour + time.Millisecond
 		timer, await := startTimer()
-		SimulateStep(2 * time.Hour)
-		if !timer.Extend(Now().Add(total)) {
+		elapsed.SimulateStep(2 * time.Hour)
+		if !timer.Extend(elapsed.Now().Add(total)) {
 			t.Error("Extend = false before the end")
 		}
 		if got := await(); got != total {
@@ -32,8 +33,8 @@ func TestTimerExpiresAtExtendedEndDespiteStep(t *testing.T) {
 func TestTimerExpiresSoonAfterSuspension(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		timer, await := startTimer()
-		SimulateSuspension(time.Minute)
-		if timer.Extend(Now().Add(time.Hour)) {
+		elapsed.SimulateSuspension(time.Minute)
+		if timer.Extend(elapsed.Now().Add(time.Hour)) {
 			t.Error("Extend = true after the end")
 		}
 		if got := await(); got > tick.Base {
@@ -44,7 +45,18 @@ func TestTimerExpiresSoonAfterSuspension(t *testing.T) {
 
 func TestStoppedTimerDoesNotExpire(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		AfterFunc(Now().Add(time.Second), func() { t.Error("the Timer has expired") }).Stop()
+		elapsed.AfterFunc(elapsed.Now().Add(time.Second), func() { t.Error("the Timer has expired") }).Stop()
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestFollowsSimulatedTime(t *testing.T) {
+	elapsed.Now()
+	simtime.Test(t, func(t *testing.T) {
+		before := elapsed.Now()
+		time.Sleep(time.Hour)
+		if elapsed.Since(before) != time.Hour || elapsed.MaxSince(before) != time.Hour {
+			t.Errorf("Since = %v and MaxSince = %v, want 1h", elapsed.Since(before), elapsed.MaxSince(before))
+		}
 	})
 }

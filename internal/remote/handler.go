@@ -38,6 +38,7 @@ type Caller interface {
 // any later time. The zero value is empty.
 type Table[C Caller] struct {
 	handlers map[Kind]func(C, []byte)
+	numbers  [256]bool // those of the handlers
 }
 
 // Add adds the handler of a Call.
@@ -49,6 +50,7 @@ func (t *Table[C]) Add[Request, Response any](c Call[Request, Response], handler
 		t.handlers = map[Kind]func(C, []byte){}
 	}
 
+	t.numbers[c.Number()] = true
 	t.handlers[c.Kind] = func(caller C, b []byte) {
 		request, err := c.request.parse(b)
 		if err != nil {
@@ -59,18 +61,22 @@ func (t *Table[C]) Add[Request, Response any](c Call[Request, Response], handler
 	}
 }
 
-// Serve passes a request to its handler, and reports whether there is one. The decoded request may alias body.
+// Serve passes a request to its handler, and reports whether the Table has its number. The decoded request may alias body.
 func (t *Table[C]) Serve(caller C, number uint8, body []byte) (isKnown bool) {
+	if !t.numbers[number] {
+		return false
+	}
+
 	if len(body) > 0 {
 		if handler := t.handlers[Kind(number).Variant(body[0])]; handler != nil {
 			handler(caller, body[1:])
 			return true
 		}
 	}
-
-	handler := t.handlers[Kind(number)]
-	if handler != nil {
+	if handler := t.handlers[Kind(number)]; handler != nil {
 		handler(caller, body)
+	} else {
+		caller.Fail(ErrMalformed)
 	}
-	return handler != nil
+	return true
 }

@@ -46,6 +46,16 @@ func TestTablePassesEachVariantToItsHandler(t *testing.T) {
 	}
 }
 
+func TestUnknownVariantFails(t *testing.T) {
+	var table Table[*recorder]
+	table.Add(New(Kind(7).Variant(0), fields.Nothing, fields.Nothing), func(*recorder, struct{}) {})
+
+	var r recorder
+	if isKnown := table.Serve(&r, 7, []byte{1}); !isKnown || !errors.Is(r.err, ErrMalformed) {
+		t.Errorf("known %v, %+v", isKnown, r)
+	}
+}
+
 func TestRequestWithoutVariantKeepsItsFirstByte(t *testing.T) {
 	var table Table[*recorder]
 	table.Add(New(7, fields.Raw, fields.Nothing), func(r *recorder, body []byte) { r.served = string(body) })

@@ -1,10 +1,11 @@
-package tick
+package tick_test
 
 import (
 	"testing"
 	"time"
 
 	"warren/internal/simtime"
+	"warren/internal/tick"
 )
 
 func TestWaitsEndAtTheNextMultiple(t *testing.T) {
@@ -12,7 +13,7 @@ func TestWaitsEndAtTheNextMultiple(t *testing.T) {
 		simtime.Test(t, func(t *testing.T) {
 			start := time.Now()
 			time.Sleep(offset)
-			Wait(t.Context(), time.Second)
+			tick.Wait(t.Context(), time.Second)
 			if time.Since(start) != time.Second {
 				t.Errorf("a wait that began at %s ended at %s", offset, time.Since(start))
 			}
@@ -25,8 +26,8 @@ func TestRoundDown(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		time.Sleep(100 * ms)
 		for wait, want := range map[time.Duration]time.Duration{200 * ms: 200 * ms, 250 * ms: 150 * ms, 400 * ms: 400 * ms, 1000 * ms: 900 * ms} {
-			if RoundDown(wait) != want {
-				t.Errorf("RoundDown(%s) = %s, want %s", wait, RoundDown(wait), want)
+			if tick.RoundDown(wait) != want {
+				t.Errorf("RoundDown(%s) = %s, want %s", wait, tick.RoundDown(wait), want)
 			}
 		}
 	})
@@ -34,9 +35,9 @@ func TestRoundDown(t *testing.T) {
 
 func TestTurnsShiftTheTicks(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		time.Sleep(Until(6 * time.Second))
+		time.Sleep(tick.Until(6 * time.Second))
 		for part, want := range map[float64]time.Duration{0: 6 * time.Second, 1.0 / 4: 1500 * time.Millisecond, 0.5: 3 * time.Second} {
-			if got := UntilTurn(6*time.Second, part); got != want {
+			if got := tick.UntilTurn(6*time.Second, part); got != want {
 				t.Errorf("UntilTurn with the part %v = %v, want %v", part, got, want)
 			}
 		}

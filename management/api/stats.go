@@ -47,7 +47,7 @@ type Stats struct {
 	Acknowledged       uint64
 	Refused            uint64 // rejected by a full queue; counted per queue
 	Deduplicated       uint64 // dropped as duplicates; counted per queue
-	Recalled           uint64 // deliveries requeued after the consumer timeout
+	Revoked            uint64 `json:"Recalled"` // deliveries requeued after the consumer timeout
 	RepliesDropped     uint64 // direct replies without a receiver
 	UnconfirmedDropped uint64 // messages published without confirms that were dropped after a failure
 	EventsDropped      uint64 // events dropped by the event exchange

@@ -236,7 +236,9 @@ func TestDryRunChangesNothing(t *testing.T) {
 func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`{`, "Failed to parse the definitions: line 1: unexpected end of file"},
-		{"{\n\n\"users\" 5}", "Failed to parse the definitions: line 3: invalid character '5' after object key"},
+		{"{\n\n\"users\" 5}", "Failed to parse the definitions: line 3: invalid character '5' after object name"},
+		{"{\"queues\": [{},\n]}", "Failed to parse the definitions: line 1: invalid character ','"},
+		{`{"x":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + "}", "Failed to parse the definitions: line 1: lists and objects are nested"},
 		{"{\n\"users\": []\n\n", "Failed to parse the definitions: line 2: unexpected end of file"},
 		{"{\n\"users\": \"open\n}", "Failed to parse the definitions: line 2: invalid character '\\n' in string"},
 		{`[]`, "Failed to parse the definitions: line 1: a definitions file must be a JSON object"},

@@ -3,11 +3,11 @@ package definitions
 import (
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
-	"math"
 	"slices"
 	"strings"
 )
@@ -43,31 +43,28 @@ type section struct {
 // readSections checks the syntax of a file, and returns the named values of its outermost object.
 func readSections(text string, names []string) (map[string]section, error) {
 	r := newJSONParser(text, 1)
-	r.discard = true
-	if !strings.HasPrefix(strings.TrimLeft(text, jsonWhitespace), "{") {
-		root, err := r.readEntry(math.MaxInt)
-		return nil, cmp.Or(err, r.expectEOF(), fmt.Errorf("line %d: a definitions file must be a JSON object", root.line))
-	}
-	if _, err := r.readToken(); err != nil {
-		return nil, r.syntaxError(err)
-	}
-	sections := map[string]section{}
-	for r.depth = 1; r.d.More(); {
-		key, err := r.readToken()
-		if err != nil {
+	if r.d.PeekKind() != '{' {
+		if err := r.skipValue(); err != nil {
 			return nil, r.syntaxError(err)
 		}
-		r.advanceTo(len(text) - len(strings.TrimLeft(text[r.offset:], jsonWhitespace+":")))
-		start, line := r.offset, r.line
-		p, err := r.readEntry(math.MaxInt)
-		if err != nil {
-			return nil, err
-		}
-		if name := key.(string); slices.Contains(names, name) { // keys are always strings
-			sections[name] = section{text[start:r.offset], line, p.line}
-		}
+		line := r.currentLine()
+		return nil, cmp.Or(r.expectEOF(), fmt.Errorf("line %d: a definitions file must be a JSON object", line))
 	}
-	if _, err := r.readToken(); err != nil {
+
+	sections := map[string]section{}
+	err := r.readMembers(func(name string) error {
+		start := r.nextValueOffset()
+		firstLine := r.lineAt(start)
+		if err := r.skipValue(); err != nil {
+			return err
+		}
+
+		if slices.Contains(names, name) {
+			sections[name] = section{text[start:r.d.InputOffset()], firstLine, r.currentLine()}
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, r.syntaxError(err)
 	}
 	return sections, r.expectEOF()
@@ -80,10 +77,10 @@ func (s section) isList() bool { return s.text == "" || s.text == "null" || s.te
 func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
 	return func(yield func(jsonValue, error) bool) {
 		r := newJSONParser(s.text, s.firstLine)
-		if t, _ := r.readToken(); t != json.Delim('[') {
+		if t, _ := r.d.ReadToken(); t.Kind() != '[' {
 			return
 		}
-		for r.d.More() {
+		for r.d.PeekKind() != ']' {
 			if p, err := r.readEntry(limit); !yield(p, err) || err != nil {
 				return
 			}
@@ -96,21 +93,20 @@ const jsonWhitespace = " \t\r\n"
 // nestingMax limits the nesting of lists and objects.
 const nestingMax = 100
 
-type jsonParser struct {
-	d      *json.Decoder
-	text   string
-	offset int // bytes of text consumed
-	line   int // line number at offset
-	depth  int
+var errNesting = fmt.Errorf("lists and objects are nested more than %d levels deep", nestingMax)
 
-	valueCount, valueLimit int  // values read in the current entry, and their maximum
-	discard                bool // lists and objects are read, but stay empty
+type jsonParser struct {
+	d      *jsontext.Decoder
+	text   string
+	offset int // up to which the lines are counted
+	line   int // at offset
+
+	valueCount, valueLimit int // values read in the current entry, and their maximum
 }
 
 func newJSONParser(text string, line int) *jsonParser {
-	r := &jsonParser{d: json.NewDecoder(strings.NewReader(text)), text: text, line: line}
-	r.d.UseNumber()
-	return r
+	d := jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	return &jsonParser{d: d, text: text, line: line}
 }
 
 // readEntry reads a value that consists of at most limit values.
@@ -125,85 +121,117 @@ func (r *jsonParser) readEntry(limit int) (jsonValue, error) {
 
 // expectEOF checks that nothing follows.
 func (r *jsonParser) expectEOF() error {
-	if _, err := r.d.Token(); err != io.EOF {
-		return fmt.Errorf("line %d: unexpected text after the end of the JSON document", r.line)
+	line := r.currentLine()
+	if _, err := r.d.ReadToken(); err != io.EOF {
+		return fmt.Errorf("line %d: unexpected text after the end of the JSON document", line)
 	}
 	return nil
 }
 
 func (r *jsonParser) readValue() (jsonValue, error) {
-	t, err := r.readToken()
-	if err != nil {
-		return jsonValue{}, err
-	}
 	if r.valueCount++; r.valueCount > r.valueLimit {
 		return jsonValue{}, fmt.Errorf("an object or a list has more than %d values", r.valueLimit)
 	}
-	if r.depth++; r.depth > nestingMax {
-		return jsonValue{}, fmt.Errorf("lists and objects are nested more than %d levels deep", nestingMax)
+	if r.d.StackDepth() >= nestingMax {
+		return jsonValue{}, errNesting
 	}
-	defer func() { r.depth-- }()
-	switch t {
-	case json.Delim('['):
-		list := []jsonValue{}
-		for r.d.More() {
-			p, err := r.readValue()
-			if err != nil {
-				return jsonValue{}, err
-			}
-			if !r.discard {
-				list = append(list, p)
-			}
-		}
-		_, err := r.readToken()
-		return jsonValue{r.line, list}, err
-	case json.Delim('{'):
-		object := map[string]jsonValue{}
-		line := r.line
-		for r.d.More() {
-			key, err := r.readToken()
-			if err != nil {
-				return jsonValue{}, err
-			}
-			p, err := r.readValue()
-			if err != nil {
-				return jsonValue{}, err
-			}
-			if !r.discard {
-				object[key.(string)] = p // keys are always strings
-			}
-		}
-		_, err := r.readToken()
-		return jsonValue{line, object}, err
+	if r.d.PeekKind() == '{' {
+		return r.readObject()
 	}
-	return jsonValue{r.line, t}, nil
+
+	t, err := r.d.ReadToken()
+	p := jsonValue{line: r.currentLine()}
+	switch t.Kind() {
+	case '[':
+		return r.readElements()
+	case '"':
+		p.v = t.String()
+	case '0':
+		p.v = json.Number(t.String())
+	case 't', 'f':
+		p.v = t.Bool()
+	}
+	return p, err
 }
 
-func (r *jsonParser) readToken() (json.Token, error) {
-	t, err := r.d.Token()
-	r.advanceTo(int(r.d.InputOffset()))
-	return t, err
+// skipValue checks the syntax of a value of any size, and keeps only one token in memory.
+func (r *jsonParser) skipValue() error {
+	outer := r.d.StackDepth()
+	for {
+		if _, err := r.d.ReadToken(); err != nil {
+			return err
+		}
+
+		switch depth := r.d.StackDepth(); {
+		case depth > nestingMax:
+			return errNesting
+		case depth == outer:
+			return nil
+		}
+	}
 }
 
-func (r *jsonParser) advanceTo(offset int) {
+// readElements reads the rest of a list.
+func (r *jsonParser) readElements() (jsonValue, error) {
+	list := []jsonValue{}
+	for r.d.PeekKind() != ']' {
+		p, err := r.readValue()
+		if err != nil {
+			return jsonValue{}, err
+		}
+		list = append(list, p)
+	}
+
+	_, err := r.d.ReadToken()
+	return jsonValue{r.currentLine(), list}, err
+}
+
+func (r *jsonParser) readObject() (jsonValue, error) {
+	line, object := r.lineAt(r.nextValueOffset()), map[string]jsonValue{}
+	err := r.readMembers(func(name string) (err error) {
+		object[name], err = r.readValue()
+		return err
+	})
+	return jsonValue{line, object}, err
+}
+
+// readMembers reads an object. readValue reads the value of each member.
+func (r *jsonParser) readMembers(readValue func(name string) error) error {
+	_, _ = r.d.ReadToken() // the caller has seen the brace
+	for {
+		name, err := r.d.ReadToken()
+		if err != nil || name.Kind() == '}' {
+			return err
+		}
+		if err := readValue(name.String()); err != nil {
+			return err
+		}
+	}
+}
+
+// nextValueOffset returns where the next value begins, if the text is valid.
+func (r *jsonParser) nextValueOffset() int {
+	rest := strings.TrimLeft(r.text[r.d.InputOffset():], jsonWhitespace+":,")
+	return len(r.text) - len(rest)
+}
+
+func (r *jsonParser) currentLine() int { return r.lineAt(int(r.d.InputOffset())) }
+
+// lineAt returns the line of an offset, unless a later one was asked for.
+func (r *jsonParser) lineAt(offset int) int {
 	offset = max(r.offset, min(offset, len(r.text)))
 	r.line += strings.Count(r.text[r.offset:offset], "\n")
 	r.offset = offset
+	return r.line
 }
 
 // syntaxError adds the line number to a parse error.
 func (r *jsonParser) syntaxError(err error) error {
-	if isEndOfInput(err) {
+	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("line %d: unexpected end of file", 1+strings.Count(strings.TrimRight(r.text, jsonWhitespace), "\n"))
 	}
-
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		r.advanceTo(int(syntax.Offset) - 1) // the offset includes the invalid byte, which can be a newline
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Errorf("line %d: %w", r.lineAt(int(syntax.ByteOffset)), syntax.Err)
 	}
-	return fmt.Errorf("line %d: %w", r.line, err)
-}
-
-// isEndOfInput reports whether the text ended early. After Decoder.More, only the error's message shows that.
-func isEndOfInput(err error) bool {
-	return err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) || err.Error() == "unexpected end of JSON input"
+	return fmt.Errorf("line %d: %w", r.currentLine(), err)
 }

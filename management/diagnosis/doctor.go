@@ -91,7 +91,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
 	s.FeatureLevel, s.LevelHeld, s.Standby = st.Level, st.LevelHeld, st.Standby
-	s.Past = d.recall(v, vhost)
+	s.Past = d.pastOf(v, vhost)
 	s.HasMismatch = v.Mismatch() != ""
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.dropTraffic()

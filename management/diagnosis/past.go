@@ -43,8 +43,8 @@ type Episode struct {
 	IsOver   bool // its end was seen
 }
 
-// recall returns the Past with the losses that an operator sees in one vhost, or in all if vhost is empty.
-func (d *Doctor) recall(v role.View, vhost string) Past {
+// pastOf returns the Past with the losses that an operator sees in one vhost, or in all if vhost is empty.
+func (d *Doctor) pastOf(v role.View, vhost string) Past {
 	if d.Past == nil {
 		return Past{}
 	}

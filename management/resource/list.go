@@ -3,6 +3,7 @@ package resource
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -261,13 +262,19 @@ func compareValues(a, b any) int {
 }
 
 func toText(v any) (text string, ok bool) {
-	if s := reflect.ValueOf(v); s.Kind() == reflect.String {
+	_, isNumber := v.(json.Number)
+	if s := reflect.ValueOf(v); s.Kind() == reflect.String && !isNumber {
 		return s.String(), true
 	}
 	return "", false
 }
 
 func toFloat(v any) float64 {
+	if number, ok := v.(json.Number); ok {
+		f, _ := number.Float64() // it was formatted from one
+		return f
+	}
+
 	switch n := reflect.ValueOf(v); {
 	case v == true:
 		return 1

@@ -2,6 +2,7 @@ package resource
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -66,5 +67,14 @@ func TestListOfNamesFetchesNoStatistics(t *testing.T) {
 	list := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name,durable", "", http.StatusOK)
 	if fmt.Sprint(list) != "[map[durable:true name:q]]" || n.largestBatch > 0 {
 		t.Errorf("got %v, with the statistics of %d queues", list, n.largestBatch)
+	}
+}
+
+func TestNumbersOfAllTypesSortByValue(t *testing.T) {
+	ascending := []any{nil, uint8(2), json.Number("5.0"), uint32(7), json.Number("10.0"), 11.5}
+	for i := range ascending[1:] {
+		if compareValues(ascending[i], ascending[i+1]) >= 0 {
+			t.Errorf("%v does not sort before %v", ascending[i], ascending[i+1])
+		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // message_stats, unless all are 0, and the others at the top level. Unknown values are omitted.
 func addTrends(o object, t api.Trends, r *api.Ranges) { addSelectedTrends(o, t, r, nil) }
 
-// addSelectedTrends is like AddTrends, but computes rates and samples only for the selected fields.
+// addSelectedTrends is like addTrends, but computes rates and samples only for the selected fields.
 func addSelectedTrends(o object, t api.Trends, r *api.Ranges, selected column.Selection) {
 	if t == nil {
 		return

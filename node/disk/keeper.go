@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/shard"
 	"warren/cluster/await"
+	"warren/internal/loglimit"
 )
 
 const (
@@ -63,7 +64,8 @@ type Keeper struct {
 	attempts    int // the complete ones
 
 	// Owned by work.
-	eraseAt, loggedAt time.Time
+	eraseAt    time.Time
+	erasureLog loglimit.Limiter
 }
 
 // NewKeeper returns a Keeper. The node must call its Run.
@@ -243,11 +245,10 @@ func (k *Keeper) setKeptStuck(isStuck bool) {
 }
 
 func (k *Keeper) logErasure(err error) {
-	if time.Since(k.loggedAt) < logInterval {
+	if !k.erasureLog.Due("", logInterval) {
 		return
 	}
 
-	k.loggedAt = time.Now()
 	if err != nil {
 		k.slog.Warn("the disk is getting short of space, but kept messages could not be erased; retrying", "err", err)
 	} else {

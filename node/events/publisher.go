@@ -17,9 +17,9 @@ import (
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/loglimit"
 	"warren/internal/wallclock"
 	"warren/mq"
-	"warren/node/logging"
 	"warren/node/settings"
 )
 
@@ -50,7 +50,7 @@ type Publisher struct {
 	Log     *slog.Logger
 
 	dropped  atomic.Uint64
-	throttle logging.Throttle
+	throttle loglimit.Limiter
 
 	mu           sync.Mutex
 	pending      []mq.Content

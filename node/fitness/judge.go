@@ -48,7 +48,7 @@ type report struct {
 	Service api.ServiceState `json:"service,omitempty"`
 	// Commits is Observation.Commits.
 	Commits map[uint64]uint64 `json:"commits,omitempty"`
-	// HandedOver is set for handoverInterval after the node has given up a leadership because it was slow.
+	// HandedOver is set for transferInterval after the node has given up a leadership because it was slow.
 	HandedOver bool `json:"handed_over,omitempty"`
 	// HandedOverForMemory is the same for a memory alarm.
 	HandedOverForMemory bool `json:"handed_over_for_memory,omitempty"`
@@ -155,7 +155,7 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 	if own.Unfit == "" || own.Symptom == "" {
 		return nil
 	}
-	// An alarm stops publishers altogether, so it does not wait for handoverInterval.
+	// An alarm stops publishers altogether, so it does not wait for transferInterval.
 	urgent := own.Symptom == api.UnfitDiskAlarm || own.Symptom == api.UnfitMemoryAlarm
 	replicating := 0
 	for _, id := range append(slices.Clone(connected), self) {

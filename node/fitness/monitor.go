@@ -26,9 +26,9 @@ const (
 	probeTimeout  = 2 * time.Second
 	judgeInterval = time.Second
 
-	// handoverInterval is how long a slow node keeps its groups after another has handed over its own. A load that
+	// transferInterval is how long a slow node keeps its groups after another has handed over its own. A load that
 	// makes each leader slow would otherwise move through the cluster without a pause.
-	handoverInterval = time.Minute
+	transferInterval = time.Minute
 )
 
 var probeCall = remote.JSON[struct{}, report](peers.Fitness)
@@ -213,8 +213,8 @@ func (m *Monitor) reportLocked(now time.Time) report {
 		DiskStalled:         m.sources.DiskStalled != nil && m.sources.DiskStalled(),
 		Service:             m.service.State,
 		Commits:             m.commits,
-		HandedOver:          now.Sub(m.handedOverAt) < handoverInterval,
-		HandedOverForMemory: now.Sub(m.handedOverForMemoryAt) < handoverInterval,
+		HandedOver:          now.Sub(m.handedOverAt) < transferInterval,
+		HandedOverForMemory: now.Sub(m.handedOverForMemoryAt) < transferInterval,
 	}
 	if typical, known := m.syncs.median(now); known {
 		r.Sync, r.SyncPeak = &typical.usual, typical.peak
@@ -270,8 +270,8 @@ func (m *Monitor) Successors(voters []string) []string {
 	return findSuccessors(m.sources.ID, voters, m.sources.Peers.Peers(), m.reports())
 }
 
-// RecordHandover records that this node has transferred a leadership to one of its Successors.
-func (m *Monitor) RecordHandover() {
+// RecordTransfer records that this node has transferred a leadership to one of its Successors.
+func (m *Monitor) RecordTransfer() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch m.verdict.unfit {

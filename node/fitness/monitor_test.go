@@ -136,7 +136,7 @@ func TestLoadThatSlowsEachLeaderMovesAtMostOnceAMinute(t *testing.T) {
 				if since := time.Since(movedAt); since < time.Minute {
 					t.Errorf("the leadership moved again after %v", since)
 				}
-				n.RecordHandover()
+				n.RecordTransfer()
 				leader.Store(successors[0])
 				movedAt = time.Now()
 			}

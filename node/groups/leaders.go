@@ -37,7 +37,7 @@ type Leaders struct {
 	replicas *Replicas
 	fitness  *fitness.Monitor
 	balanced atomic.Uint64
-	backoff  transferBackoff // used only by Balance and HandOverIfUnfit, which must not run concurrently
+	backoff  transferBackoff // used only by Balance and TransferIfUnfit, which must not run concurrently
 }
 
 // NewLeaders returns a Leaders for the replicas of r.
@@ -75,9 +75,9 @@ func (l *Leaders) Balance(ctx context.Context) {
 // Balanced returns how many transfers Balance has started.
 func (l *Leaders) Balanced() uint64 { return l.balanced.Load() }
 
-// HandOverIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has an
+// TransferIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has an
 // alarm, cannot commit, or is much slower than they are.
-func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
+func (l *Leaders) TransferIfUnfit(ctx context.Context) {
 	if !l.fitness.IsUnfit(l.cluster.ID()) {
 		return
 	}
@@ -97,7 +97,7 @@ func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 		slices.SortStableFunc(successors, func(a, b string) int { return ledCount[a] - ledCount[b] })
 		for _, id := range successors {
 			if l.offerLeadership(ctx, group, id) {
-				l.fitness.RecordHandover()
+				l.fitness.RecordTransfer()
 				ledCount[id]++
 				break
 			}
@@ -107,7 +107,7 @@ func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 
 func (l *Leaders) resign(group *raftgroup.Group) {
 	if group.Resign() {
-		l.fitness.RecordHandover()
+		l.fitness.RecordTransfer()
 		l.slog.Warn("this node cannot commit, and lets the other nodes elect a leader", "group", group.ID())
 	}
 }

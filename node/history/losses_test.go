@@ -34,7 +34,7 @@ func TestHarmfulAndNewLossesPrecedeThousandsOfHarmlessOnes(t *testing.T) {
 		r.flush(context.Background())
 	}
 
-	findings := diagnosis.Diagnose(&diagnosis.State{Past: r.Recall()}).Findings
+	findings := diagnosis.Diagnose(&diagnosis.State{Past: r.Past()}).Findings
 	for queue, level := range map[string]diagnosis.Level{"pay": diagnosis.Warning, "quotes": diagnosis.Notice} {
 		isFound := slices.ContainsFunc(findings, func(f diagnosis.Finding) bool { return f.Object == queue && f.Level == level })
 		if !isFound || !r.hasEvent(queue) || len(r.find(queue).Records) != 1 {
@@ -53,7 +53,7 @@ func TestLevelOfAnOlderVersionIsNoWarningOfDoctor(t *testing.T) {
 		subject := timeline.Subject{Kind: timeline.Dropped, Reason: reason, VHost: "/", Object: "events"}
 		r.events.add(timeline.Event{Facts: timeline.Facts{Subject: subject, Level: diagnosis.Warning, BeginMs: nowMs(), Count: 1}})
 
-		if losses := r.Recall().Losses; len(losses) != 1 || losses[0].Level != want {
+		if losses := r.Past().Losses; len(losses) != 1 || losses[0].Level != want {
 			t.Errorf("%s: doctor gets %+v, want a %s", reason, losses, want)
 		}
 	}

@@ -24,11 +24,11 @@ import (
 	"warren/broker/route/loss"
 	"warren/cluster/await"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/internal/wallclock"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/node/disk"
-	"warren/node/logging"
 	"warren/node/peers"
 	"warren/storage/vfs"
 )
@@ -90,7 +90,7 @@ type Recorder struct {
 	searchSlots  chan struct{}
 	running      atomic.Bool
 	flusher      sync.WaitGroup
-	throttle     logging.Throttle
+	throttle     loglimit.Limiter
 
 	diskSlot    chan struct{} // a lock for the files
 	eventFile   eventFile

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// recallWorkers returns diagnosis.Past.Workers, for the vhosts that exist.
-func (r *Recorder) recallWorkers() map[diagnosis.Name]diagnosis.Workers {
+// pastWorkers returns diagnosis.Past.Workers, for the vhosts that exist.
+func (r *Recorder) pastWorkers() map[diagnosis.Name]diagnosis.Workers {
 	v, all := r.cfg.View(), map[diagnosis.Name]diagnosis.Workers{}
 	for _, e := range r.eventsOf(timeline.Consumers) {
 		if e.Reason != loss.LastLeft || e.VHostVersion != v.VHostVersion(e.VHost) {

@@ -16,10 +16,10 @@ import (
 	"warren/bridge/dial"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/internal/wallclock"
 	"warren/management/api"
 	"warren/mq"
-	"warren/node/logging"
 	"warren/node/peers"
 )
 
@@ -80,7 +80,7 @@ type Config struct {
 type Manager struct {
 	cfg         Config
 	linkSets    linkSetCache
-	throttle    logging.Throttle
+	throttle    loglimit.Limiter
 	activeTasks atomic.Int64
 	wake        chan struct{} // cap 1: a task has ended
 

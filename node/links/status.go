@@ -10,10 +10,10 @@ import (
 
 	"warren/bridge"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/internal/wallclock"
 	"warren/management/api"
 	"warren/mq"
-	"warren/node/logging"
 	"warren/node/peers"
 )
 
@@ -28,7 +28,7 @@ const (
 // status is this node's status of a link during one epoch, across reconnects and definition changes.
 type status struct {
 	epoch       uint64
-	logThrottle logging.Throttle
+	logThrottle loglimit.Limiter
 	savePending atomic.Bool // the outcome of the last Save is unknown
 
 	mu       sync.Mutex

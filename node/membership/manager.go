@@ -12,10 +12,10 @@ import (
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
-	"warren/node/logging"
 	"warren/node/settings"
 )
 
@@ -30,7 +30,7 @@ type Manager struct {
 	Serving   func() bool // true while the node accepts clients
 	Recovered func() bool // false during a disaster recovery
 
-	throttle logging.Throttle
+	throttle loglimit.Limiter
 }
 
 // List returns the members, sorted by name.

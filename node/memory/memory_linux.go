@@ -5,8 +5,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"warren/internal/cgroup"
 )
 
 // Total returns the memory that this process may use: the machine's memory or the smallest limit of its
@@ -28,7 +26,7 @@ func minLimit(a, b uint64) uint64 {
 // cgroupLimit returns the smallest memory limit of a process's version 1 or version 2 cgroups, or 0 if there
 // is none. proc is the process's directory in /proc.
 func cgroupLimit(proc string) (smallest uint64) {
-	for _, dir := range cgroup.Dirs(proc, "memory") {
+	for _, dir := range CgroupDirs(proc, "memory") {
 		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} { // the last is that of version 1
 			if b, err := os.ReadFile(path.Join(dir, file)); err == nil { // "max" parses as 0, which means no limit
 				limit, _ := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)

@@ -13,10 +13,10 @@ import (
 	"warren/broker/topology"
 	"warren/cluster/await"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
-	"warren/node/logging"
 	"warren/node/settings"
 )
 
@@ -64,7 +64,7 @@ type Loader struct {
 	Log      *slog.Logger
 
 	progress atomic.Pointer[string] // see Progress
-	throttle logging.Throttle
+	throttle loglimit.Limiter
 }
 
 // Progress returns the state of a running Import, phrased as the reason why the node is not ready, or nil.

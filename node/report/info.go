@@ -211,7 +211,7 @@ func (r *Reporter) Stats() api.Stats {
 		QueueBytes: brokerStats.Bytes, PersistentMessages: brokerStats.Persistent, PersistentBytes: brokerStats.PersistentBytes,
 		QueuesDeclared: brokerStats.Declared, QueuesCreated: brokerStats.Created, QueuesDeleted: brokerStats.Deleted,
 		Routed:  brokerStats.Shards.Enqueued,
-		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Recalled: brokerStats.Shards.Recalled, RepliesDropped: brokerStats.RepliesDropped,
+		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Revoked: brokerStats.Shards.Revoked, RepliesDropped: brokerStats.RepliesDropped,
 		LettersDropped: brokerStats.Shards.LettersDropped, Letters: brokerStats.Shards.Letters, LettersTaken: brokerStats.Shards.DeadLettered,
 		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: countUnreachable(v, up),
 	}

@@ -4,7 +4,7 @@ import (
 	"math"
 	"strconv"
 
-	"warren/frontend/stamp"
+	"warren/frontend/intercept"
 )
 
 func clientRows(c *Config) []Row {
@@ -40,9 +40,9 @@ func clientRows(c *Config) []Row {
 			Text: "The maximum number of consumers per channel. Exceeding it closes the connection with code 530."},
 		{Key: "channel_tx_message_max", Value: limitValue(&c.TxMessageMax), Effect: ForNewConnections, Default: "infinity", Example: "1000",
 			Text: "The maximum number of messages in a transaction. Exceeding it closes the channel with code 406. A transaction is also limited to 64 MiB."},
-		{Key: "message_interceptors.incoming.set_header_timestamp.overwrite", Value: stampMode(&c.Stamps.Time), Effect: ForNewConnections, Example: "false",
+		{Key: "message_interceptors.incoming.set_header_timestamp.overwrite", Value: interceptorMode(&c.Interceptors.Time), Effect: ForNewConnections, Example: "false",
 			Text: "If set, messages from AMQP clients get the `timestamp` property and the `timestamp_in_ms` header. `true` overwrites the publisher's values, and `false` keeps them."},
-		{Key: "message_interceptors.incoming.set_header_routing_node.overwrite", Value: stampMode(&c.Stamps.Node), Effect: ForNewConnections, Example: "false",
+		{Key: "message_interceptors.incoming.set_header_routing_node.overwrite", Value: interceptorMode(&c.Interceptors.Node), Effect: ForNewConnections, Example: "false",
 			Text: "If set, messages from AMQP clients get the `x-routed-by` header, with the name of the client's node. `true` overwrites the publisher's value, and `false` keeps it."},
 		{Key: "proxy_protocol", Value: boolean(&c.ProxyProtocol), Default: "false", Example: "true",
 			Text: "Requires a PROXY protocol header, version 1 or 2, at the start of each AMQP connection, before any TLS handshake. Logs, listings and `loopback_users` then use the address in the header, so allow only the proxy to reach the port."},
@@ -72,14 +72,14 @@ func parseFirstFrame(v string) (int64, error) {
 	return max(n, frameBytesMin), err
 }
 
-// stampMode returns the value for a key that adds a header or property to published messages. Setting the key
+// interceptorMode returns the value for a key that adds a header or property to published messages. Setting the key
 // enables the addition, and its Boolean value selects whether the publisher's own value is overwritten.
-func stampMode(p *stamp.Mode) value {
-	return parsedValue(p, func(v string) (stamp.Mode, error) {
+func interceptorMode(p *intercept.Mode) value {
+	return parsedValue(p, func(v string) (intercept.Mode, error) {
 		overwrite, err := ParseBool(v)
 		if overwrite {
-			return stamp.Overwrite, err
+			return intercept.Overwrite, err
 		}
-		return stamp.Keep, err
-	}).printAs(strconv.FormatBool(*p == stamp.Overwrite)).printIfSet()
+		return intercept.Keep, err
+	}).printAs(strconv.FormatBool(*p == intercept.Overwrite)).printIfSet()
 }

@@ -13,7 +13,7 @@ import (
 	"warren/cluster"
 	"warren/cluster/port"
 	"warren/frontend"
-	"warren/frontend/stamp"
+	"warren/frontend/intercept"
 	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/management/api"
@@ -127,8 +127,8 @@ type Config struct {
 	AddressConnectionMax, ConnectionRate int
 	// ConsumerMax limits the consumers of a channel, and TxMessageMax the publishes of a transaction.
 	ConsumerMax, TxMessageMax int
-	// Stamps selects the timestamp and node name that are added to each published message.
-	Stamps stamp.Options
+	// Interceptors selects the timestamp and node name that are added to each published message.
+	Interceptors intercept.Options
 	// HandshakeTimeout is the time that a client has to log in.
 	HandshakeTimeout time.Duration
 	// Socket has the options of clients' sockets.

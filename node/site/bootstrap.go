@@ -8,8 +8,8 @@ import (
 
 	"warren/cluster/await"
 	"warren/fsm/meta"
+	"warren/internal/loglimit"
 	"warren/management/api"
-	"warren/node/logging"
 )
 
 const (
@@ -43,7 +43,7 @@ func (s *Site) Pending() error {
 // may do so at once, because following the same URLs again changes nothing.
 func (s *Site) FollowIfNew(ctx context.Context) error {
 	await.Until(ctx, pollInterval, func() bool { return s.cfg.Broker.View().Initialized() })
-	var throttle logging.Throttle
+	var throttle loglimit.Limiter
 	for ctx.Err() == nil && s.Pending() != nil {
 		if err := s.followConfigured(ctx); err != nil {
 			s.followError.Store(&err)

@@ -158,8 +158,8 @@ func (c *client) transportFor(url string, endpoint uri.URI) *http.Transport {
 
 // connect uses no proxy for plain HTTP, because it could read the messages.
 func (c *client) connect(ctx context.Context, endpoint uri.URI) (net.Conn, error) {
-	isSimulated := c.dialer.Network != nil
-	if isSimulated || !endpoint.IsSecure() {
+	// The environment's proxy belongs to the machine's network.
+	if c.dialer.Network != nil || !endpoint.IsSecure() {
 		return c.dialer.DialEndpoint(ctx, endpoint, nil)
 	}
 	proxy, err := c.proxy(&http.Request{URL: &url.URL{Scheme: "https", Host: endpoint.Address()}})

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"warren/internal/cgroup"
+	"warren/node/memory"
 )
 
 // quotaMicroseconds is half a CPU, with the kernel's default period of 100 ms.
@@ -28,7 +28,7 @@ func withQuota(t *testing.T) []string {
 
 // newQuotaGroup creates a cgroup of version 1 or 2, below the nearest one whose children can have a quota.
 func newQuotaGroup(t *testing.T) (string, error) {
-	for _, parent := range cgroup.Dirs("/proc/self", "cpu") {
+	for _, parent := range memory.CgroupDirs("/proc/self", "cpu") {
 		dir, err := os.MkdirTemp(parent, "warren-test-")
 		if err != nil {
 			return "", err

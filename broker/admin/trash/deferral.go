@@ -47,13 +47,13 @@ func (d *bindingDeferral) add(b *meta.Binding, missing object) bool {
 func (d *bindingDeferral) findHolders() map[object]*meta.TrashEntry {
 	holders := map[object]*meta.TrashEntry{}
 	for e := range d.view.Trash() {
-		if e.Stamp <= d.entry.Stamp || e.VHost != d.entry.VHost || e.VHostVersion != d.entry.VHostVersion {
+		if e.Serial <= d.entry.Serial || e.VHost != d.entry.VHost || e.VHostVersion != d.entry.VHostVersion {
 			continue
 		}
 
 		for _, op := range e.Definitions() {
 			o, isDeclaration := declaredObject(op)
-			if isDeclaration && (holders[o] == nil || e.Stamp < holders[o].Stamp) {
+			if isDeclaration && (holders[o] == nil || e.Serial < holders[o].Serial) {
 				holders[o] = e
 			}
 		}

@@ -191,15 +191,15 @@ func (c *catalog) sorted() []*Entry {
 		slices.SortFunc(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
 	}
 	return slices.SortedFunc(maps.Values(c.entries), func(a, b *Entry) int {
-		return cmp.Or(cmp.Compare(b.SinceMs, a.SinceMs), cmp.Compare(b.stamp(), a.stamp()), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.SinceMs, a.SinceMs), cmp.Compare(b.serial(), a.serial()), cmp.Compare(a.ID, b.ID))
 	})
 }
 
-func (e *Entry) stamp() uint64 {
+func (e *Entry) serial() uint64 {
 	if !e.IsDeletion() {
 		return 0
 	}
-	return e.deletion.Stamp
+	return e.deletion.Serial
 }
 
 // isFinished reports whether a deletion has been undone or erased, and only its record may remain.

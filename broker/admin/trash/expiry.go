@@ -190,7 +190,7 @@ func (k *recordKeeper) eraseSmallest(ctx context.Context, deletions []*Entry) er
 
 	weigh := func(e *Entry) int64 { return e.StoredBytes + e.older.StoredBytes + int64(e.deletion.DefinitionBytes()) }
 	slices.SortFunc(deletions, func(a, b *Entry) int {
-		return cmp.Or(cmp.Compare(weigh(a), weigh(b)), cmp.Compare(a.stamp(), b.stamp()))
+		return cmp.Or(cmp.Compare(weigh(a), weigh(b)), cmp.Compare(a.serial(), b.serial()))
 	})
 
 	var smallest, older []*Entry

@@ -153,7 +153,7 @@ func (r *recreation) admitBinding(b *meta.Binding) bool {
 			r.deferral.add(b, object{name: b.Destination})
 			return false
 		}
-		if q.Owner != 0 && uint64(q.ID) > r.entry.deletion.Stamp { // it may be another client's
+		if q.Owner != 0 && uint64(q.ID) > r.entry.deletion.Serial { // it may be another client's
 			return false
 		}
 	}

@@ -215,7 +215,7 @@ func TestDrainFollowsFetchedBody(t *testing.T) {
 	}
 }
 
-func TestRecalledPendingDeliveryUsesNoGrant(t *testing.T) {
+func TestRevokedPendingDeliveryUsesNoGrant(t *testing.T) {
 	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-queue-type", "quorum")})

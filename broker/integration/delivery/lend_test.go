@@ -389,10 +389,10 @@ func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 	}
 }
 
-func TestPendingFetchRecalledOnTimeout(t *testing.T) {
+func TestPendingFetchRevokedOnTimeout(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		_, leader, home := newLendingPair(t, 2)
-		s, in, other := home.Connect(t), newRecallInbox(), brokertest.NewInbox()
+		s, in, other := home.Connect(t), newRevokeInbox(), brokertest.NewInbox()
 		id := s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Args: brokertest.Args("x-consumer-timeout", int32(200))}, in)
 		unblock := holdFetches(t, home, leader)
 		p := leader.Connect(t)
@@ -405,8 +405,8 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 		p.MustSettle(t, mq.Ack, other.All()...)
 		p.PublishTo(t, "", "q", "2", -1)
 		brokertest.WantBodyNames(t, other, "1", "2")
-		if len(in.All()) > 0 || len(in.recalled()) > 0 {
-			t.Errorf("the client got deliveries %v and recalls %v, want none", brokertest.BodyNames(in.All()), in.recalled())
+		if len(in.All()) > 0 || len(in.revoked()) > 0 {
+			t.Errorf("the client got deliveries %v and revokes %v, want none", brokertest.BodyNames(in.All()), in.revoked())
 		}
 	})
 }

@@ -28,10 +28,10 @@ func testDropCounters(t *testing.T) {
 	acks := brokertest.NewConfirms()
 	s.MustPublish(t, "full", "m", acks, 1)
 	testwait.For(t, "the refusal", func() bool { return acks.Outcome(1) == mq.Refused })
-	stuckInbox := newRecallInbox()
+	stuckInbox := newRevokeInbox()
 	s.MustConsume(t, mq.ConsumeSpec{Queue: "slow", Prefetch: 1}, stuckInbox)
 	s.PublishTo(t, "", "slow", "m", -1)
-	testwait.For(t, "the recall", func() bool { return len(stuckInbox.recalled()) > 0 })
+	testwait.For(t, "the revoke", func() bool { return len(stuckInbox.revoked()) > 0 })
 	_, name, err := s.Replies(brokertest.NewInbox())
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +47,8 @@ func testDropCounters(t *testing.T) {
 	}
 	testwait.For(t, "dropped replies", func() bool { return n.Stats().RepliesDropped == 2 })
 	got := n.Stats().Shards
-	if got.Deduplicated != 2 || got.Refused != 1 || got.Recalled == 0 {
-		t.Errorf("stats = %+v, want 2 deduplicated, 1 refused and some recalled", got)
+	if got.Deduplicated != 2 || got.Refused != 1 || got.Revoked == 0 {
+		t.Errorf("stats = %+v, want 2 deduplicated, 1 refused and some revoked", got)
 	}
 }
 

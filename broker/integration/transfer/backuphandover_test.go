@@ -22,7 +22,7 @@ import (
 	"warren/mq/format"
 )
 
-// Operations of a peer.CallBackup.
+// Variants of peer.KindBackup.
 const (
 	opHold        = 5
 	opCaptureHeld = 7

@@ -171,7 +171,7 @@ type observation struct {
 	bytes    int64
 	lastGap  *mq.StreamGap
 
-	policyStamp uint64
+	policySerial uint64
 }
 
 // observe shares the segments with st, which may be nil.
@@ -179,7 +179,7 @@ func observe(id mq.QueueID, st *stream.Stream, nowMs int64) observation {
 	o := observation{id: id, nowMs: nowMs, config: stream.DefaultConfig}
 	if st != nil {
 		o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
-		o.lastGap, o.policyStamp = st.Stats().LastGap, st.PolicyStamp()
+		o.lastGap, o.policySerial = st.Stats().LastGap, st.PolicySerial()
 	}
 	return o
 }

@@ -19,7 +19,7 @@ func (o observation) newPolicy(v *meta.View, q *meta.Queue) *meta.TrashEntry {
 	}
 
 	entry := v.PolicyTrashOf(q)
-	if entry == nil || entry.Stamp <= o.policyStamp {
+	if entry == nil || entry.Serial <= o.policySerial {
 		return nil
 	}
 	return entry
@@ -35,10 +35,10 @@ func (o observation) trimCommand(n int, policy *meta.TrashEntry) mq.Content {
 	switch {
 	case policy != nil:
 		trashing := arguments.TrashingOf(policy)
-		return stream.TrimToTrash(first, policy.Stamp, &trashing)
+		return stream.TrimToTrash(first, policy.Serial, &trashing)
 	case n == 0:
 		return nil
-	case o.policyStamp != 0: // an undo may overtake the command
+	case o.policySerial != 0: // an undo may overtake the command
 		return stream.TrimObserved(o.segments[0].First, first)
 	}
 	return stream.Trim(first)

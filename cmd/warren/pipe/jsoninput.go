@@ -2,14 +2,13 @@ package pipe
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"slices"
-	"strings"
 )
 
 var errJSONArray = errors.New(`--json needs one object for each message, not an array: pass the input through "jq '.[]'"`)
@@ -18,90 +17,91 @@ var errJSONArray = errors.New(`--json needs one object for each message, not an 
 // line, so that an error can name it. A malformed one is yielded too, and its parser reports the error.
 func jsonObjects(in io.Reader) iter.Seq2[record, error] {
 	return func(yield func(record, error) bool) {
-		var object jsonObject
-		for line, err := range inputLines(in) {
-			if err == nil {
-				err = object.add(line)
-			}
-			if err != nil {
-				yield(record{line: cmp.Or(object.firstLine, line.line)}, err)
+		next, stop := iter.Pull2(inputLines(in))
+		defer stop()
+
+		decoder := new(jsontext.Decoder)
+		for {
+			// The decoder only finds the end. It reads no line beyond that, or beyond a mistake.
+			object := objectLines{next: next}
+			decoder.Reset(&object, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+			_, _ = decoder.ReadValue()
+
+			if object.err != nil {
+				yield(record{line: object.line}, object.err)
 				return
 			}
-			if object.hasEnded() && !yield(object.take(line.unterminated), nil) {
+			if object.count == 0 || !yield(object.compacted(), nil) {
 				return
 			}
-		}
-		if object.lines > 0 {
-			yield(object.take(true), nil)
 		}
 	}
 }
 
-// jsonObject collects the lines of one object. It follows only enough of the syntax to find the end.
-type jsonObject struct {
-	text      []byte
-	firstLine int64
-	lines     int
+// objectLines collects the lines of one object while a decoder reads them.
+type objectLines struct {
+	next func() (record, error, bool)
 
-	depth     int  // of the open braces
-	previous  byte // the latest byte outside of strings and white space
-	malformed bool // no further line can make it valid
+	record
+	count  int
+	unread []byte // of the latest line
+	isOpen bool   // the end of the latest line is unread
+	err    error
 }
 
-func (o *jsonObject) add(line record) error {
+// Read implements io.Reader.
+func (o *objectLines) Read(b []byte) (int, error) {
+	for !o.isOpen {
+		line, err, more := o.next()
+		if !more {
+			o.unterminated = true
+			return 0, io.EOF
+		}
+		if o.count == 0 {
+			o.line = line.line
+		}
+		if o.err = err; err == nil {
+			o.err = o.add(line)
+		}
+		if o.err != nil {
+			return 0, o.err
+		}
+	}
+
+	if len(o.unread) == 0 {
+		o.isOpen = false
+		return copy(b, "\n"), nil
+	}
+	n := copy(b, o.unread)
+	o.unread = o.unread[n:]
+	return n, nil
+}
+
+func (o *objectLines) add(line record) error {
 	trimmed := bytes.TrimSpace(line.text)
 	switch {
 	case len(trimmed) == 0:
 		return nil
-	case o.lines == 0 && trimmed[0] == '[':
+	case o.count == 0 && trimmed[0] == '[':
 		return errJSONArray
-	case o.lines == 0:
-		o.firstLine, o.text = line.line, slices.Clip(line.text)
+	case o.count == 0:
+		o.text = slices.Clip(line.text)
 	case len(o.text)+len(line.text) > lineBytesMax:
 		return fmt.Errorf("the object is longer than %d MiB", lineBytesMax>>20)
 	default:
 		o.text = append(append(o.text, '\n'), line.text...)
 	}
-	o.lines++
-	o.scan(trimmed)
+
+	o.count++
+	o.unread, o.isOpen, o.unterminated = trimmed, true, line.unterminated
 	return nil
 }
 
-func (o *jsonObject) scan(line []byte) {
-	inString := false
-	for i := 0; i < len(line); i++ {
-		c := line[i]
-		switch {
-		case inString && c == '\\':
-			i++
-			continue
-		case c == '"':
-			inString = !inString
-		case inString, c <= ' ':
-			continue
-		case c == '{':
-			// Without this check, an object that lacks its end would absorb all later ones.
-			if o.depth > 0 && strings.IndexByte(":,[", o.previous) < 0 {
-				o.malformed = true
-			}
-			o.depth++
-		case c == '}':
-			o.depth--
-		}
-		o.previous = c
-	}
-	o.malformed = o.malformed || inString
-}
-
-func (o *jsonObject) hasEnded() bool { return o.lines > 0 && (o.depth <= 0 || o.malformed) }
-
-// take returns the object and resets o. It removes indentation, which would become part of a body that is not a string.
-func (o *jsonObject) take(unterminated bool) record {
-	r := record{o.firstLine, o.text, unterminated}
+// compacted removes indentation, which would become part of a body that is not a string.
+func (o *objectLines) compacted() record {
 	var compact bytes.Buffer
-	if o.lines > 1 && json.Compact(&compact, o.text) == nil {
-		r.text = compact.Bytes()
+	if o.count > 1 && json.Compact(&compact, o.text) == nil {
+		o.text = compact.Bytes()
 	}
-	*o = jsonObject{}
-	return r
+	return o.record
 }

@@ -1,6 +1,4 @@
-// Package login builds a node's authentication backends, and authenticates the users of its HTTP port.
-// It does not know HTTP or any client protocol.
-package login
+package node
 
 import (
 	"context"
@@ -19,15 +17,15 @@ import (
 	"warren/node/settings"
 )
 
-// Users authenticates the users that are stored in the cluster's metadata.
-type Users interface {
+// ownUsers authenticates the users that are stored in the cluster's metadata.
+type ownUsers interface {
 	Login(context.Context, mq.Credentials) (mq.User, error)
 	LoopbackUsers() []string
 	View() *meta.View
 }
 
-// internalBackend is the backend for Users.
-type internalBackend struct{ Users }
+// internalBackend is the backend for ownUsers.
+type internalBackend struct{ ownUsers }
 
 // Authorize returns the internal user with the same name.
 func (i internalBackend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
@@ -51,8 +49,8 @@ func (internalBackend) Uncached() {}
 
 var _ auth.Uncached = internalBackend{}
 
-// Backends is the configured chain of authentication backends.
-type Backends struct {
+// loginBackends is the configured chain of authentication backends.
+type loginBackends struct {
 	*auth.Guard
 	config   *settings.Config
 	log      *slog.Logger
@@ -60,9 +58,9 @@ type Backends struct {
 	internal *internalBackend // see Attach
 }
 
-// NewBackends builds the backends configured in c.
-func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
-	bs := &Backends{config: c, log: log, internal: &internalBackend{}}
+// newLoginBackends builds the backends configured in c.
+func newLoginBackends(c *settings.Config, log *slog.Logger) (*loginBackends, error) {
+	bs := &loginBackends{config: c, log: log, internal: &internalBackend{}}
 	bs.byName = map[string]auth.Backend{settings.AuthInternal: bs.internal}
 	var chain auth.Chain
 	for _, s := range c.AuthSteps() {
@@ -77,14 +75,14 @@ func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
 	return bs, nil
 }
 
-func (bs *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
+func (bs *loginBackends) buildStep(s settings.AuthStep) (auth.Step, error) {
 	authn, err := bs.backend(s.Authn)
 	authz, err2 := bs.backend(s.Authz)
 	return auth.Step{Name: s.Authn, Authn: authn, Authz: authz}, errors.Join(err, err2)
 }
 
 // backend returns the named backend, building it on first use.
-func (bs *Backends) backend(name string) (auth.Backend, error) {
+func (bs *loginBackends) backend(name string) (auth.Backend, error) {
 	if b, ok := bs.byName[name]; ok {
 		return b, nil
 	}
@@ -96,7 +94,7 @@ func (bs *Backends) backend(name string) (auth.Backend, error) {
 	return b, nil
 }
 
-func (bs *Backends) buildBackend(name string) (auth.Backend, error) {
+func (bs *loginBackends) buildBackend(name string) (auth.Backend, error) {
 	switch name {
 	case settings.AuthOAuth:
 		return oauth.New(bs.config.OAuth, bs.log)
@@ -115,14 +113,14 @@ func (bs *Backends) buildBackend(name string) (auth.Backend, error) {
 }
 
 // UseClock sets the time by which credentials expire. It must be called before the first login.
-func (bs *Backends) UseClock(clock wallclock.Clock) {
+func (bs *loginBackends) UseClock(clock wallclock.Clock) {
 	if tokens, ok := bs.byName[settings.AuthOAuth].(*oauth.Backend); ok {
 		tokens.Clock = clock.LatestMs
 	}
 }
 
 // Close closes the connections of the backends.
-func (bs *Backends) Close() {
+func (bs *loginBackends) Close() {
 	for _, b := range bs.byName {
 		if c, ok := b.(interface{ Close() }); ok {
 			c.Close()
@@ -131,4 +129,4 @@ func (bs *Backends) Close() {
 }
 
 // Attach sets the users of the internal backend. It must be called before the first login.
-func (bs *Backends) Attach(users Users) { bs.internal.Users = users }
+func (bs *loginBackends) Attach(users ownUsers) { bs.internal.ownUsers = users }

@@ -1,6 +1,4 @@
-// Package audit records security-relevant events: logins, refusals and changes. It does not know where events
-// come from or which file they are written to.
-package audit
+package node
 
 import (
 	"bytes"
@@ -24,8 +22,8 @@ const (
 	textBytesMax = 1000
 )
 
-// Trail writes audit events. It is safe for concurrent use.
-type Trail struct {
+// auditTrail records the events that matter for security: logins, refusals and changes. It is safe for concurrent use.
+type auditTrail struct {
 	// Observe, if set before the first event, receives each event without its secrets, also those that are not written.
 	Observe func(mq.Event)
 
@@ -38,9 +36,9 @@ type Trail struct {
 
 type loginKey struct{ user, host string }
 
-// New returns the trail of a node. It writes each event to w with one Write call. w may be nil.
-func New(node string, w io.Writer) *Trail {
-	return &Trail{node: node, w: w, logins: map[loginKey]time.Time{}}
+// newAuditTrail returns the trail of a node. It writes each event to w with one Write call. w may be nil.
+func newAuditTrail(node string, w io.Writer) *auditTrail {
+	return &auditTrail{node: node, w: w, logins: map[loginKey]time.Time{}}
 }
 
 type eventJSON struct {
@@ -58,7 +56,7 @@ type eventJSON struct {
 }
 
 // Record records an event with the current time.
-func (t *Trail) Record(e mq.Event) {
+func (t *auditTrail) Record(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
 		*text = truncate(safetext.Redact(*text))
@@ -80,7 +78,7 @@ func (t *Trail) Record(e mq.Event) {
 }
 
 // isRepeatedLogin reports whether e is a successful HTTP login that was written recently.
-func (t *Trail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
+func (t *auditTrail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
 	if e.Action != mq.ActionLogin || e.Result != mq.EventDone || e.By.Via != "http" {
 		return false
 	}

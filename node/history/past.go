@@ -28,11 +28,11 @@ func (r *Recorder) eventsOf(kinds ...timeline.Kind) (events []*timeline.Event) {
 	return events
 }
 
-// Recall implements diagnosis.Doctor.Past. It asks no other node.
-func (r *Recorder) Recall() diagnosis.Past {
+// Past implements diagnosis.Doctor.Past. It asks no other node.
+func (r *Recorder) Past() diagnosis.Past {
 	p := diagnosis.Past{Losses: r.recentLosses(), Episodes: map[diagnosis.Topic][]diagnosis.Episode{}}
 	p.Stopped, p.Started, p.LastRestart = r.restartingNodes()
-	p.Workers = r.recallWorkers()
+	p.Workers = r.pastWorkers()
 
 	for _, e := range r.eventsOf(timeline.Finding) {
 		endMs := e.EndMs

@@ -1,4 +1,4 @@
-package audit
+package node
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 // Neither a tool that logs in with every request nor a long name may fill the disk.
 func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	var b strings.Builder
-	trail := New("one", &b)
+	trail := newAuditTrail("one", &b)
 	record := func(e mq.Event, wantLines int) {
 		t.Helper()
 		before := strings.Count(b.String(), "\n")

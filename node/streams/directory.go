@@ -1,5 +1,4 @@
-// Package advertise exchanges the addresses that the nodes advertise to stream clients.
-package advertise
+package streams
 
 import (
 	"cmp"
@@ -20,18 +19,18 @@ const (
 	cacheTTL = time.Second
 )
 
-var addressesCall = remote.JSON[struct{}, Node](peers.StreamAddresses)
+var addressesCall = remote.JSON[struct{}, Advertised](peers.StreamAddresses)
 
-// Node holds the addresses of one node. An address is zero unless the node advertises a host and has a
+// Advertised holds the addresses of one node. An address is zero unless the node advertises a host and has a
 // listener of that kind.
-type Node struct {
+type Advertised struct {
 	Name  string         `json:"name"`
 	Plain stream.Address `json:"plain"`
 	TLS   stream.Address `json:"tls"`
 }
 
 // Add adds a listener. The first listener of each kind provides the port, unless a port is configured.
-func (n *Node) Add(c stream.Config, tls bool, port int) {
+func (n *Advertised) Add(c stream.Config, tls bool, port int) {
 	address, configured := &n.Plain, c.Advertised
 	if tls {
 		address, configured = &n.TLS, c.AdvertisedTLS
@@ -44,16 +43,16 @@ func (n *Node) Add(c stream.Config, tls bool, port int) {
 // Directory fetches the addresses of other nodes on demand. It has no goroutine.
 type Directory struct {
 	Transport peers.Transport
-	Own       func() Node
+	Own       func() Advertised
 
 	mu        sync.Mutex
-	nodes     []Node
+	nodes     []Advertised
 	fetchedAt time.Time
 }
 
 // HandlePeers registers the handler for the other nodes' directories.
 func (d *Directory) HandlePeers() {
-	addressesCall.Handle(d.Transport, func(context.Context, string, struct{}) (Node, error) { return d.Own(), nil })
+	addressesCall.Handle(d.Transport, func(context.Context, string, struct{}) (Advertised, error) { return d.Own(), nil })
 }
 
 // Peers implements stream.Peers. It omits the nodes that do not respond.
@@ -77,13 +76,13 @@ func (d *Directory) Peers(ctx context.Context, tls bool) map[string]stream.Addre
 	return addresses
 }
 
-func (d *Directory) fetch(ctx context.Context) (nodes []Node) {
+func (d *Directory) fetch(ctx context.Context) (nodes []Advertised) {
 	// Other clients use the result too, so it must not depend on this client's connection.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	peers.CallAll(d.Transport, func(peer string) (Node, error) {
+	peers.CallAll(d.Transport, func(peer string) (Advertised, error) {
 		return addressesCall.Send(ctx, rpc.To(d.Transport, peer), struct{}{})
-	}, func(_ string, n Node, err error) {
+	}, func(_ string, n Advertised, err error) {
 		if err == nil {
 			nodes = append(nodes, n)
 		}

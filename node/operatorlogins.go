@@ -1,4 +1,4 @@
-package login
+package node
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"warren/node/settings"
 )
 
-// Operators authenticates the users of the HTTP port.
-type Operators struct {
-	Backends *Backends
+// operatorLogins authenticates the users of the HTTP port.
+type operatorLogins struct {
+	Backends *loginBackends
 	Config   func() *settings.Config
 	Starting func() bool // true until the node serves clients or stops
 
@@ -26,7 +26,7 @@ type Operators struct {
 // A message move outlives its HTTP request, and must check that its user is still authorized. If the metadata
 // cannot answer that, as for an external user, Login sets Relogin on the returned user, which repeats the
 // login. Other protocols do not retain the password.
-func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
+func (o *operatorLogins) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	// Refuse logins while the definitions are being imported, because a user may exist without its topic
 	// permissions, or an exchange without its bindings. The exception is a node without a metadata leader:
 	// the import cannot proceed then, and operators must be able to log in to find out why.
@@ -41,19 +41,19 @@ func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error
 }
 
 // Importing reports whether the node has yet to load its definitions, or to reach the primary that has them.
-func (o *Operators) Importing() bool {
+func (o *operatorLogins) Importing() bool {
 	c := o.Config()
 	return o.Starting() && (c.LoadDefinitions != "" || c.Standby.Follow != "")
 }
 
 // LoopbackUsers returns the users that may log in only from this machine.
-func (o *Operators) LoopbackUsers() []string { return o.Config().LoopbackUsers }
+func (o *operatorLogins) LoopbackUsers() []string { return o.Config().LoopbackUsers }
 
 // OwnUsers reports whether the cluster's internal user database both authenticates and authorizes users.
-func (o *Operators) OwnUsers() bool { return o.Backends.config.UsesOwnUsers() }
+func (o *operatorLogins) OwnUsers() bool { return o.Backends.config.UsesOwnUsers() }
 
 // SignIn returns the identity provider for single sign-on, or nil.
-func (o *Operators) SignIn() api.SignIn {
+func (o *operatorLogins) SignIn() api.SignIn {
 	if b, ok := o.Backends.byName[settings.AuthOAuth].(*oauth.Backend); ok && b.SignIn() != nil {
 		return b.SignIn()
 	}
@@ -61,7 +61,7 @@ func (o *Operators) SignIn() api.SignIn {
 }
 
 // LoginByCertificate logs in the user that a certificate names, if EXTERNAL is enabled.
-func (o *Operators) LoginByCertificate(ctx context.Context, cert *x509.Certificate, c mq.Credentials) (mq.User, error) {
+func (o *operatorLogins) LoginByCertificate(ctx context.Context, cert *x509.Certificate, c mq.Credentials) (mq.User, error) {
 	c.Mechanism = "EXTERNAL"
 	config := o.Config()
 	if !slices.Contains(config.Mechanisms, c.Mechanism) {

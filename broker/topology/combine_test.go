@@ -1,4 +1,4 @@
-package combine
+package topology
 
 import (
 	"errors"
@@ -13,13 +13,13 @@ import (
 
 func TestDoMergesByKeyUpToWeight(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		var c Calls[string, int, string]
+		var c combinedCalls[string, int, string]
 		failure, release := errors.New("failed"), make(chan struct{})
 		var runs []string
 		var callers sync.WaitGroup
 		for i, key := range []string{"a", "a", "fails", "a", "fails", "a"} {
 			callers.Go(func() {
-				out, err := c.Do(t.Context(), Limits{Running: 1, Weight: 2}, key, []int{i}, 1, func(in []int) (out []string, _ error) {
+				out, err := c.Do(t.Context(), combineLimits{Running: 1, Weight: 2}, key, []int{i}, 1, func(in []int) (out []string, _ error) {
 					<-release
 					if runs = append(runs, fmt.Sprint(in)); key == "fails" {
 						return nil, failure

@@ -1,4 +1,4 @@
-package stamp
+package intercept
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package advertise
+package streams
 
 import (
 	"context"
@@ -37,11 +37,11 @@ func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 			"host":    {Advertised: stream.Address{Host: "a"}},
 			"all":     {Advertised: stream.Address{Host: "b", Port: 1}, AdvertisedTLS: stream.Address{Host: "c", Port: 2}},
 		} {
-			node := Node{Name: name}
+			node := Advertised{Name: name}
 			node.Add(c, false, 5552)
 			node.Add(c, true, 5551)
 			node.Add(c, false, 6000)
-			(&Directory{Transport: fakeTransport{handlers, name}, Own: func() Node { return node }}).HandlePeers()
+			(&Directory{Transport: fakeTransport{handlers, name}, Own: func() Advertised { return node }}).HandlePeers()
 		}
 		d := Directory{Transport: fakeTransport{handlers: handlers}}
 		wantPeers := func(tls bool, want map[string]stream.Address) {

@@ -1,5 +1,4 @@
-// Package combine limits concurrent calls, and merges the calls that wait for their turn.
-package combine
+package topology
 
 import (
 	"context"
@@ -7,14 +6,14 @@ import (
 	"sync"
 )
 
-// Limits configures a Calls. Every call of Do on the same Calls must pass the same Limits.
-type Limits struct {
+// combineLimits configures a combinedCalls. Every call of Do on the same combinedCalls must pass the same combineLimits.
+type combineLimits struct {
 	Running int // the number of calls that run at once
 	Weight  int // a waiting call accepts no more inputs once it has this weight
 }
 
-// Calls merges waiting calls that have the same key and the same context. Its zero value is ready for use.
-type Calls[Key comparable, In, Out any] struct {
+// combinedCalls limits concurrent calls, and merges the waiting ones that have the same key and the same context. Its zero value is ready for use.
+type combinedCalls[Key comparable, In, Out any] struct {
 	mu      sync.Mutex
 	running int
 	waiting []*mergedCall[Key, In, Out] // oldest first
@@ -33,7 +32,7 @@ type mergedCall[Key comparable, In, Out any] struct {
 // Do returns the outputs for the inputs in. It either calls run itself, or adds in to the waiting call of
 // another caller with the same key, whose run function then processes the inputs of both. run must return one
 // output for each input, or an error for all. Cancelling ctx ends the wait for a turn.
-func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
+func (c *combinedCalls[Key, In, Out]) Do(ctx context.Context, l combineLimits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
 	shared, offset, isFirst := c.join(ctx, l, key, in, weight)
 	if isFirst {
 		if shared.err = c.awaitTurn(ctx, shared); shared.err == nil {
@@ -51,7 +50,7 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 
 // join appends in to a waiting call, at the returned offset. If none matches, it creates a call and sets
 // isFirst.
-func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *mergedCall[Key, In, Out], offset int, isFirst bool) {
+func (c *combinedCalls[Key, In, Out]) join(ctx context.Context, l combineLimits, key Key, in []In, weight int) (_ *mergedCall[Key, In, Out], offset int, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
@@ -71,7 +70,7 @@ func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []
 }
 
 // awaitTurn returns nil when a call has its turn, or withdraws the call when ctx ends.
-func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *mergedCall[Key, In, Out]) error {
+func (c *combinedCalls[Key, In, Out]) awaitTurn(ctx context.Context, w *mergedCall[Key, In, Out]) error {
 	select {
 	case <-w.turn:
 		return nil
@@ -88,7 +87,7 @@ func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *mergedCall[Key, 
 }
 
 // passTurn gives the turn of a finished call to the oldest waiting one.
-func (c *Calls[Key, In, Out]) passTurn() {
+func (c *combinedCalls[Key, In, Out]) passTurn() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.waiting) == 0 {

@@ -1,5 +1,4 @@
-// Package cgroup finds the Linux control groups that limit a process.
-package cgroup
+package memory
 
 import (
 	"os"
@@ -8,9 +7,9 @@ import (
 	"strings"
 )
 
-// Dirs returns the directories of a process's cgroups and of their visible ancestors: those of version 2, and
+// CgroupDirs returns the directories of a process's cgroups and of their visible ancestors: those of version 2, and
 // those of version 1 that have the controller. proc is the process's directory in /proc. Other systems have none.
-func Dirs(proc, controller string) (dirs []string) {
+func CgroupDirs(proc, controller string) (dirs []string) {
 	mounts, _ := os.ReadFile(path.Join(proc, "mountinfo"))
 	groups, _ := os.ReadFile(path.Join(proc, "cgroup"))
 	for line := range strings.Lines(string(mounts)) {

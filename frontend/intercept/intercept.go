@@ -1,6 +1,6 @@
-// Package stamp adds the time of arrival and the name of the receiving node to the properties of a
+// Package intercept adds the time of arrival and the name of the receiving node to the properties of a
 // published message, as RabbitMQ's incoming message interceptors do.
-package stamp
+package intercept
 
 import (
 	"slices"
@@ -11,10 +11,10 @@ import (
 	"warren/mq/basic"
 )
 
-// Mode selects whether a stamp is added, and what happens to one that the publisher has set.
+// Mode selects whether a value is added, and what happens to one that the publisher has set.
 type Mode uint8
 
-// Off adds no stamp. Keep adds one unless the publisher has set it. Overwrite always sets it.
+// Off adds no value. Keep adds one unless the publisher has set it. Overwrite always sets it.
 const (
 	Off Mode = iota
 	Keep
@@ -23,13 +23,13 @@ const (
 
 const routedByKey = "x-routed-by"
 
-// Options choose the stamps. The zero value adds none.
+// Options choose the values. The zero value adds none.
 type Options struct {
 	Time Mode // the property timestamp, and the header timestamp_in_ms
 	Node Mode // the header x-routed-by
 }
 
-// Apply returns a copy of encoded properties with the stamps.
+// Apply returns a copy of encoded properties with the values.
 func (o Options) Apply(properties []byte, node string, now time.Time) ([]byte, error) {
 	p, err := basic.Parse(properties)
 	if err != nil {
@@ -43,7 +43,7 @@ func (o Options) Apply(properties []byte, node string, now time.Time) ([]byte, e
 	return basic.Append(nil, p), nil
 }
 
-// Annotate adds the stamps to an AMQP 1.0 message. Its bare message, and so its creation-time, is not changed.
+// Annotate adds the values to an AMQP 1.0 message. Its bare message, and so its creation-time, is not changed.
 func (o Options) Annotate(m *amqp10.Message, node string, now time.Time) {
 	if o.Time != Off {
 		m.SetReceivedTime(now, o.Time == Overwrite)

@@ -10,9 +10,9 @@ import (
 	"warren/mq"
 )
 
-// The broker recalls (requeues) deliveries after a consumer timeout. If the writer still sent them, their
+// The broker revokes (requeues) deliveries after a consumer timeout. If the writer still sent them, their
 // redeliveries would wait behind them and time out too.
-func TestWriterSkipsRecalledDeliveries(t *testing.T) {
+func TestWriterSkipsRevokedDeliveries(t *testing.T) {
 	b := frontendtest.New()
 	c, other := amqptest.Pipe(t, b, amqptest.Config{}).Open(1), amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -22,8 +22,8 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	}
 	other.Declare(1, "q") // a round trip, after which the broker has all three messages
 	c.Frame()             // the first delivery is being written
-	b.Recall("q")
-	b.Recall("q")
+	b.Revoke("q")
+	b.Revoke("q")
 	c.Frame() // the content header of the first delivery
 	for remaining := 1 << 20; remaining > 0; {
 		remaining -= len(c.Frame().Payload)
@@ -40,6 +40,6 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	}
 	late := b.SettledLate()
 	if len(late) != 1 {
-		t.Errorf("settled late: %v, want only the recalled delivery that was sent", late)
+		t.Errorf("settled late: %v, want only the revoked delivery that was sent", late)
 	}
 }
