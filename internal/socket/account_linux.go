@@ -31,6 +31,12 @@ type (
 	}
 )
 
+// connectedStates selects the sockets that have two ports. The kernel would list those of some other states, such as
+// the ones that are only bound, regardless of the ports in a request.
+const connectedStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_FIN_WAIT1 |
+	1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_CLOSE_WAIT | 1<<unix.BPF_TCP_LAST_ACK |
+	1<<unix.BPF_TCP_CLOSING
+
 // PeerIsOtherAccount reports whether the other end of an accepted TCP connection is a socket of this machine that
 // belongs neither to this process's account nor to root. It is false if the kernel does not tell.
 func PeerIsOtherAccount(local, remote net.Addr) bool {
@@ -69,7 +75,7 @@ func listSockets(family uint8, sourcePort, destinationPort uint16) (sockets []di
 	}
 	defer unix.Close(fd)
 
-	request := diagRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: ^uint32(1 << unix.BPF_TCP_LISTEN)}
+	request := diagRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: connectedStates}
 	request.Header = unix.NlMsghdr{Len: uint32(binary.Size(request)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP}
 	binary.BigEndian.PutUint16(request.ID.SourcePort[:], sourcePort)
 	binary.BigEndian.PutUint16(request.ID.DestinationPort[:], destinationPort)

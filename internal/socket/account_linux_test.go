@@ -63,3 +63,20 @@ func TestPeerIsOtherAccount(t *testing.T) {
 		}
 	}
 }
+
+// Since Linux 6.8, a dump can include the sockets that are only bound, whatever their port.
+func TestPeerIsNotMistakenForABoundSocket(t *testing.T) {
+	bound, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(bound)
+	if err := unix.Bind(bound, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal(err)
+	}
+
+	_, accepted := dialAs(t, otherAccount, "127.0.0.1:0")
+	if !PeerIsOtherAccount(accepted.LocalAddr(), accepted.RemoteAddr()) {
+		t.Error("another account's connection is taken for one of this account")
+	}
+}
