@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +13,10 @@ import (
 	"warren/mq"
 )
 
-var errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
+var (
+	errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
+	errOutpaced   = errors.New("messages are published faster than they can be copied")
+)
 
 // transferQueue copies the whole queue to its new group. On success the copy is complete and the source no longer
 // changes, so the move may be committed.
@@ -22,17 +24,8 @@ func (t *relocationAttempt) transferQueue() error {
 	if err := t.commitStep(queue.StepPrepare, nil); err != nil {
 		return err
 	}
-	for round := 0; ; round++ {
-		bytes, err := t.copyAll(true)
-		if err != nil {
-			return err
-		}
-		if bytes <= maxFinalCopyBytes {
-			break
-		}
-		if round == maxCopyRounds {
-			return errors.New("messages are published faster than they can be copied")
-		}
+	if err := t.copyAhead(); err != nil {
+		return err
 	}
 	if err := t.shard.Pause(t.queue); err != nil {
 		return err
@@ -48,7 +41,7 @@ func (t *relocationAttempt) transferQueue() error {
 	if err != nil {
 		return err
 	}
-	if _, err := t.copyAll(false); err != nil {
+	if err := t.copyRest(); err != nil {
 		return err
 	}
 	t.sendUndelivered()
@@ -85,41 +78,77 @@ func (t *relocationAttempt) sendUndelivered() {
 	}
 }
 
-// copyAll copies the remaining messages, and returns their size.
-//
-// While clients use the queue, each step may find new ones. A throttled copy therefore ends when the rest is small, and has
-// grown during a step. That loses nothing, because the last copy is not throttled, and follows the queue's closing.
-func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
-	for earlierRest := int64(math.MaxInt64); ; {
-		rest := t.shard.CopyBytes(t.queue, t.nextSeq)
-		if throttle && rest <= maxFinalCopyBytes && rest > earlierRest {
-			return bytes, nil
-		}
-		earlierRest = rest
-
+// copyAhead copies at a limited rate while clients use the queue. Each step may find new messages, so it ends when the
+// rest is small and no longer shrinks. That loses nothing, because copyRest follows the queue's closing.
+func (t *relocationAttempt) copyAhead() error {
+	rest := t.restBytes()
+	race := catchUp{checkedRest: rest, checkedAt: time.Now()}
+	for {
 		start := time.Now()
 		messages, next, err := t.shard.Copy(t.queue, t.nextSeq)
-		if err != nil {
-			return bytes, err
+		if err != nil || len(messages) == 0 {
+			return err
 		}
-		if len(messages) == 0 {
-			return bytes, nil
+		if err := t.awaitRoom(); err != nil {
+			return err
 		}
-		if throttle {
-			if err := t.awaitRoom(); err != nil {
-				return bytes, err
-			}
+		if err := t.commitCopy(messages, next); err != nil {
+			return err
 		}
-		if err := t.commitStep(queue.StepCopy, messages); err != nil {
-			return bytes, err
+		t.sleep(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(start))
+
+		earlierRest := rest
+		rest = t.restBytes()
+		isSmall, isOutpaced := rest <= maxFinalCopyBytes, race.isLost(rest)
+		if isSmall && (rest > earlierRest || isOutpaced) {
+			return nil
 		}
-		bytes += len(messages)
-		t.nextSeq = next
-		if throttle {
-			t.sleep(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(start))
+		if isOutpaced {
+			return errOutpaced
 		}
 	}
 }
+
+// catchUp follows the race between a copy and the queue's publishers.
+type catchUp struct {
+	checkedRest  int64
+	checkedAt    time.Time
+	futileChecks int // in a row
+}
+
+// isLost takes the size of what remains to be copied, and reports whether that has stopped shrinking.
+func (c *catchUp) isLost(rest int64) bool {
+	if time.Since(c.checkedAt) < catchUpInterval {
+		return false
+	}
+
+	c.futileChecks++
+	if rest < c.checkedRest {
+		c.futileChecks = 0
+	}
+	c.checkedRest, c.checkedAt = rest, time.Now()
+	return c.futileChecks >= futileChecksMax
+}
+
+// copyRest copies the remaining messages of a queue that no longer changes.
+func (t *relocationAttempt) copyRest() error {
+	for {
+		messages, next, err := t.shard.Copy(t.queue, t.nextSeq)
+		if err != nil || len(messages) == 0 {
+			return err
+		}
+		if err := t.commitCopy(messages, next); err != nil {
+			return err
+		}
+	}
+}
+
+func (t *relocationAttempt) commitCopy(messages []byte, next mq.Seq) error {
+	t.nextSeq = next
+	return t.commitStep(queue.StepCopy, messages)
+}
+
+func (t *relocationAttempt) restBytes() int64 { return t.shard.CopyBytes(t.queue, t.nextSeq) }
 
 // awaitRoom renews the reservation before a step, and fails if publishers or other programs have taken the space. It
 // waits while a disk frees the log of the earlier steps.
@@ -128,7 +157,7 @@ func (t *relocationAttempt) awaitRoom() error {
 	for end := time.Now().Add(stepTimeout); r.disks.IsFreeing(t.to) && time.Now().Before(end) && r.ctx.Err() == nil; {
 		t.sleep(freeingPoll)
 	}
-	return r.reserve(t.queue, t.to, t.shard.CopyBytes(t.queue, t.nextSeq))
+	return r.reserve(t.queue, t.to, t.restBytes())
 }
 
 func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {

@@ -22,10 +22,11 @@ const (
 	pausedStepTimeout = 2 * time.Second
 	// bytesPerSecond limits the copy rate while clients use the queue.
 	bytesPerSecond = 64 << 20
-	// maxFinalCopyBytes is how much may remain to be copied while clients are paused. maxCopyRounds limits
-	// the rounds of copying before the pause, in case a queue grows as fast as it is copied.
+	// maxFinalCopyBytes is how much may remain to be copied while clients are paused.
 	maxFinalCopyBytes = 1 << 20
-	maxCopyRounds     = 20
+	// A move gives up after so many intervals in a row in which its copy has not gained on the publishers. A burst, or a
+	// wait for freed space, costs only one or two.
+	catchUpInterval, futileChecksMax = time.Minute, 5
 	// freeingPoll is how often a copy looks whether the disks have freed space.
 	freeingPoll = 20 * time.Millisecond
 	// finishRetryDelay is the delay before the outcome is proposed again.
