@@ -122,7 +122,8 @@ UNIT_FLAGS=(-p "$(($(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1))" -par
 # unit_test PACKAGE... gives property tests a fixed seed, so that each run checks the same inputs.
 unit_test() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" "$@"; }
 
-unit_race_test() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" "$@"; }
+# In ./test.sh all, the scenarios get a third of a core, and then need over half an hour.
+unit_race_test() { RAPID_SEED=1 race_test -short -timeout 90m "${UNIT_FLAGS[@]}" "$@"; }
 
 # with_listed_seeds COMMAND... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
 with_listed_seeds() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s "$@"; }
