@@ -109,6 +109,20 @@ func TestUnusedSpaceIsFreedBeforeAnythingGivesWay(t *testing.T) {
 	})
 }
 
+func TestCopiesWaitForFreedSpaceBeforePublishersDo(t *testing.T) {
+	withNode(t, contents{size: 1000 * mib, queues: [4]int64{300 * mib}}, func(t *testing.T, n *fakeNode) {
+		n.change(0, func(d *contents) { d.garbage = 480 * mib })
+		if p := Decide(n.Account(), n.plan.Load()); !p.Block.IsFreeing || p.isShort {
+			t.Errorf("before a shortage: %+v", p)
+		}
+
+		n.change(restTime, func(d *contents) { d.isPinned = true })
+		if p := n.plan.Load(); p.Block.IsFreeing {
+			t.Errorf("while nothing can be freed: %+v", p)
+		}
+	})
+}
+
 func TestKeptMessagesGiveWayToAFastPublisher(t *testing.T) {
 	withNode(t, contents{size: 512 * mib}, func(t *testing.T, n *fakeNode) {
 		for step := range 2000 { // 100 MiB a second

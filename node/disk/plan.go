@@ -85,12 +85,14 @@ func (p *Plan) block(a *Account, last *Plan) {
 	// The log can end a shortage for a moment. If the next began afresh, a growing queue would get a further part.
 	p.judge, p.Block.NearlyShort = last.judge, true
 	p.isShort = a.isShort(last)
+
+	// Copies wait for this before any publisher does, so that a move leaves them the room before a shortage.
+	p.Block.IsFreeing = yielding > a.considerable() || p.isShort && a.LastEffort != Thorough
 	if !p.isShort {
 		return
 	}
 
 	p.Block.IsCritical = headroom < critical.of(a.capacity())
-	p.Block.IsFreeing = yielding > a.considerable() || a.LastEffort != Thorough
 	p.Block.Largest = last.Block.Largest
 	if a.Queues == nil {
 		return

@@ -107,7 +107,7 @@ func (t *Table) CheckRoom(id mq.QueueID, group mq.GroupID, bytes int64) error {
 	return nil
 }
 
-// IsFreeing reports whether a replica of a group is short of space until it has freed some. A copy must wait for that.
+// IsFreeing reports whether a replica of a group is nearly short of space until it has freed some. A copy must wait for that.
 func (t *Table) IsFreeing(group mq.GroupID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
