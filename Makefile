@@ -104,6 +104,8 @@ simulate.blocks = TestBlockSchedules
 simulate.changes = TestChangeSchedules
 ## mistakes that are undone or erased, and replays
 simulate.undo = TestUndoSchedules
+## keys that take turns, schedules, expiry, backoff and progress
+simulate.jobs = TestJobSchedules
 ## TTLs, delays and retention while clocks are wrong
 simulate.clocks = TestClockSchedules
 ## shovels, federation and migrations between two clusters

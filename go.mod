@@ -14,6 +14,7 @@ require (
 	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // v2.3.1 needs a package that the go-metrics of raft v1.8.0 lacks
 	github.com/kardianos/service v1.3.0
 	github.com/klauspost/compress v1.21.1
+	github.com/netresearch/go-cron v0.19.0
 	github.com/pierrec/lz4/v4 v4.2.1
 	github.com/pires/go-proxyproto v0.16.0
 	github.com/prometheus/client_golang v1.25.0

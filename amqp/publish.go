@@ -173,6 +173,12 @@ func (s *slot) submitPublish() error {
 	if !s.backlog.Busy() { // only the reader may set the field
 		c.needsQuickAck = ch.confirms == nil
 	}
+	if isProgress(p.Content) {
+		if ch.confirms != nil {
+			p.Tag = ch.confirms.nextTag()
+		}
+		return s.finishPublish(mq.Confirmed, s.reportProgress(p.Content.Body()))
+	}
 	if ch.tx != nil {
 		if err := ch.Stage(c.Context(), p); err != nil {
 			return err

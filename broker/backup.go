@@ -7,6 +7,7 @@ import (
 	"warren/broker/admin/trash"
 	"warren/fsm/fork"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -54,7 +55,7 @@ func (b *Broker) FindRestoreProblem(ctx context.Context, q *meta.Queue, sourceID
 
 	var arrival trash.Arrival // the messages keep their own expiries
 	for _, m := range messages {
-		if m.Seq > restored && m.DeadLetter == nil {
+		if m.Seq > restored && m.DeadLetter == nil && queue.ScheduledTime(m.ExpiryMs) == 0 {
 			arrival.Messages++
 			arrival.BodyBytes += int64(len(m.Content.Body()))
 		}

@@ -66,7 +66,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 
 func isForShard(kind byte) bool {
 	switch kind {
-	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
+	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameProgress, peer.FrameWait, peer.FramePlaces,
 		peer.FrameReturn, peer.FrameFail, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
 		peer.FrameResume, peer.FrameRelocated:
 		return true
@@ -103,6 +103,8 @@ func (b *Broker) passToShard(from mq.NodeID, kind byte, frame []byte, p *fields.
 		b.decodeFrame(from, p, (*peer.Granted).Layout, s.Grant)
 	case peer.FrameResponded:
 		b.decodeFrame(from, p, (*peer.Responded).Layout, s.Responded)
+	case peer.FrameProgress:
+		b.decodeFrame(from, p, (*peer.Progress).Layout, s.Progressed)
 	case peer.FrameWait:
 		b.decodeFrame(from, p, (*peer.Wait).Layout, func(w peer.Wait) { s.Wait(from, w) })
 	case peer.FramePlaces:

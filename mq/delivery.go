@@ -40,12 +40,13 @@ func (d *Delivery) Held() Held { return Held{d.Consumer, d.Group, d.Queue, d.Seq
 type Verdict uint8
 
 const (
-	Ack     Verdict = iota // remove the message
-	Requeue                // return it to its position in the queue (nack with requeue, recover)
-	Discard                // dead-letter or drop it (nack or reject without requeue)
-	Unsent                 // requeue it without marking it redelivered: the client never received it
-	Fail                   // requeue it and count a failed attempt (reject with requeue, a closed channel)
-	Keep                   // keep it unacknowledged, with Settlement.Note; only for a consumer with an epoch
+	Ack      Verdict = iota // remove the message
+	Requeue                 // return it to its position in the queue (nack with requeue, recover)
+	Discard                 // dead-letter or drop it (nack or reject without requeue)
+	Unsent                  // requeue it without marking it redelivered: the client never received it
+	Fail                    // requeue it and count a failed attempt (reject with requeue, a closed channel)
+	Keep                    // keep it unacknowledged, with Settlement.Note; only for a consumer with an epoch
+	Progress                // keep it unacknowledged, and restart its timeout
 )
 
 // Ending is the way in which an AMQP 1.0 link has ended with unsettled deliveries.

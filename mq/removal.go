@@ -15,7 +15,7 @@ const (
 	Duplicate                    // deduplication filtered it on arrival
 	Purged                       // a purge removed it, or an operator deleted it
 	QueueDeleted                 // its queue was deleted
-	Moved                        // an operator moved it, or its delay ended, and the destination accepted it
+	Moved                        // an operator moved it, or it was scheduled and was passed on, replaced or cancelled
 	DeadLettered                 // the queues bound to the dead-letter exchange accepted it
 	Undelivered                  // it was handed over to other queues, but was routed to none
 	// DestinationFull means that it was an at-most-once dead letter, and one of its destinations stayed full.

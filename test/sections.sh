@@ -531,7 +531,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v -run 'Test(AMQP10|Block|Change|Clock|Handover|Interruption|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules' ./test/sim
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v -run 'Test(AMQP10|Block|Change|Clock|Handover|Interruption|Job|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules' ./test/sim
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

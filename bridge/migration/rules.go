@@ -41,7 +41,7 @@ func localRules(q *meta.Queue, accepted acceptedRisks) rounds.Rules {
 		value, _ := q.EffectiveArgs().Get("x-" + key)
 		return value
 	})
-	rules.DelayMs = max(r.Retry.DelayMs(math.MaxUint32, true), r.Retry.DelayMs(math.MaxUint32, false))
+	rules.DelayMs = r.Retry.LongestMs()
 	if r.DropsHead() && r.Retry.Any() {
 		rules.PublishObstacle = accepted.unlessAccepted(delayRisk)
 	}

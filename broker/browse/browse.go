@@ -46,11 +46,12 @@ const (
 	Leaving            // acknowledged, expired or dead-lettered, but the removal is not committed yet
 	Waiting            // waiting for a retry
 	Acknowledged       // kept for a replay
+	Scheduled          // not due yet
 )
 
 // String returns the name shown to operators.
 func (s State) String() string {
-	return [...]string{"ready", "unacknowledged", "leaving", "waiting", "acknowledged"}[min(s, Acknowledged)]
+	return [...]string{"ready", "unacknowledged", "leaving", "waiting", "acknowledged", "scheduled"}[min(s, Scheduled)]
 }
 
 // Message is one message of a queue.

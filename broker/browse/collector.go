@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -54,7 +55,9 @@ func (c *Collector) Add(chunk *segment.UncachedRead, messages []Message) error {
 		if c.Query.Bare {
 			c.examine(m, empty)
 		} else {
-			c.examine(m, chunk.Record(uint64(m.Seq)))
+			r := chunk.Record(uint64(m.Seq))
+			m.DueMs = cmp.Or(m.DueMs, queue.ScheduledTime(r.ExpiryMs))
+			c.examine(m, r)
 		}
 		if c.IsFull() {
 			break

@@ -80,6 +80,7 @@ type holder struct {
 	nUnsettled     int    // held messages that count against its prefetch
 	heldMax        int    // see Queue.LimitHeld
 	idleSinceMs    int64  // see Queue.ObserveHolders
+	silentSinceMs  int64  // see ObserveTimedOut
 	linkMessages   int    // link credit
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent

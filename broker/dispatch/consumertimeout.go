@@ -32,14 +32,15 @@ func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pendi
 	if q.checkoutTimes == nil {
 		return 0, false
 	}
-	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+	q.checkoutTimes.each(0, math.MaxUint64, func(seq mq.Seq, checkedOutAt slot) bool {
+		s := q.slots.get(seq)
 		i, held := s.holderIndex()
 		if !held || s&flagSettling != 0 || q.holders[i].Timeout == 0 {
 			return true
 		}
 		h := &q.holders[i]
 		// Add one, because the checkout may have been at the end of a time unit.
-		due := uint64(q.checkoutTimes.get(seq)) + uint64(h.Timeout) + 1
+		due := uint64(checkedOutAt) + uint64(h.Timeout) + 1
 		switch {
 		case due > uint64(q.now):
 			next, pending = minDeadline(next, pending, due)
@@ -64,6 +65,16 @@ func (q *Queue) Backdate(k Key, seq mq.Seq, age uint32) {
 	holder, held := q.Holder(seq)
 	if held && holder == k && q.checkoutTimes != nil {
 		q.checkoutTimes.set(seq, slot(q.now-min(age, q.now-1)))
+	}
+}
+
+// RecordProgress records that k is still working on seqs. Their timeouts start again, and k does not count as idle.
+func (q *Queue) RecordProgress(k Key, seqs []mq.Seq) {
+	for _, seq := range seqs {
+		q.Backdate(k, seq, 0)
+	}
+	if i, isKnown := q.byKey[k]; isKnown {
+		q.holders[i].idleSinceMs = 0
 	}
 }
 

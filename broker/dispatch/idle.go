@@ -20,14 +20,33 @@ func (q *Queue) ObserveHolders(nowMs, minMs int64, isScheduled func(mq.Seq) bool
 		case h.idleSinceMs == 0, q.holdsScheduled(int32(i), isScheduled):
 			h.idleSinceMs = nowMs
 		case nowMs-h.idleSinceMs >= minMs:
-			idle.Holders++
-			idle.Messages += h.nUnsettled
-			if idleMs := nowMs - h.idleSinceMs; idleMs > idle.LongestMs {
-				idle.Longest, idle.LongestMs = h.Key, idleMs
-			}
+			idle.add(h.Key, h.nUnsettled, nowMs-h.idleSinceMs)
 		}
 	}
 	return idle
+}
+
+// ObserveTimedOut is like ObserveHolders, for the consumers that have settled nothing since a delivery timed out.
+func (q *Queue) ObserveTimedOut(nowMs, minMs int64) (silent IdleHolders) {
+	for i := range q.holders {
+		switch h := &q.holders[i]; {
+		case !h.attached || !h.TimedOut || h.probation.settlesLate:
+			h.silentSinceMs = 0
+		case h.silentSinceMs == 0:
+			h.silentSinceMs = nowMs
+		case nowMs-h.silentSinceMs >= minMs:
+			silent.add(h.Key, int(h.Overdue), nowMs-h.silentSinceMs)
+		}
+	}
+	return silent
+}
+
+func (idle *IdleHolders) add(k Key, messages int, idleMs int64) {
+	idle.Holders++
+	idle.Messages += messages
+	if idleMs > idle.LongestMs {
+		idle.Longest, idle.LongestMs = k, idleMs
+	}
 }
 
 func (q *Queue) holdsScheduled(i int32, isScheduled func(mq.Seq) bool) bool {

@@ -5,33 +5,43 @@ import (
 	"warren/mq"
 )
 
-// A keyed queue delivers a message only if no earlier message with the same key is in the queue, whether
-// ready, deferred or checked out. The caller examines the messages in order and reports their keys, as far
-// as it takes to find one to deliver. A message that waits for its key is still ready, so it expires and
-// counts against a length limit like any other.
+// A keyed queue delivers a message only if it is among the first of its key in the queue, whether those are ready,
+// deferred or checked out. Its keys take turns. The caller examines all messages in order, and reports their keys. A message
+// that waits for its key is still ready, so it expires and counts against a length limit like any other.
 
 // keyed is the additional state of a keyed queue.
 type keyed struct {
-	window     keyorder.Window
-	unexamined mq.Seq // all seqs before it are examined
-	ahead      *ahead // nil unless some seqs are examined before the others
-	// candidates holds every examined seq that is ready and does not wait. It may also hold seqs that are no
-	// longer ready, but none that waits, because a head stays a head.
-	candidates readyHeap
-	// withholds is set while inherited heads go to withheld instead of candidates; see WithholdInherited.
-	withholds bool
-	withheld  []mq.Seq
+	index       *keyorder.Index
+	holding     Live // see NewKeyed
+	concurrency int
+	unexamined  mq.Seq // all seqs before it are examined
+	ahead       *ahead // nil unless some seqs are examined before the others
+
+	withholds bool // see WithholdInherited
+	// skipped has the seqs that have lost their turn to SkipOverdue. They come first in other passes, if they are still ready.
+	skipped []mq.Seq
 }
 
-// NewKeyed is like New, for a queue that is ordered by key.
-func NewKeyed() *Queue {
+// NewKeyed is like New, for a queue that is ordered by key. holding has the live messages, except those for which the
+// caller has called ReleaseKeys, or is about to.
+func NewKeyed(holding Live, concurrency int) *Queue {
 	q := New(false)
-	q.keyed = &keyed{unexamined: 1}
+	q.resetKeyed(holding, concurrency)
 	return q
 }
 
-// Window returns the examined messages of a keyed queue. The caller must not change it.
-func (q *Queue) Window() *keyorder.Window { return &q.keyed.window }
+func (q *Queue) resetKeyed(holding Live, concurrency int) {
+	q.keyed = &keyed{index: keyorder.New(holding, concurrency), holding: holding, concurrency: concurrency, unexamined: 1}
+}
+
+// SetConcurrency sets how many messages of a key may be out at once; 0 is unlimited.
+func (q *Queue) SetConcurrency(concurrency int) {
+	q.keyed.concurrency = concurrency
+	q.keyed.index.SetConcurrency(concurrency)
+}
+
+// KeyIndex returns the examined messages of a keyed queue. The caller must not change it.
+func (q *Queue) KeyIndex() *keyorder.Index { return q.keyed.index }
 
 // FirstUnexamined returns the seq that the caller must examine next.
 func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) {
@@ -43,15 +53,16 @@ func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) {
 	}
 
 	seq, ok := live.Next(k.unexamined)
-	for ok && k.ahead.has(seq) {
+	for ok && (k.ahead.has(seq) || q.nScheduled > 0 && q.IsScheduled(seq)) {
 		k.unexamined = seq + 1
 		seq, ok = live.Next(k.unexamined)
 	}
 	return seq, ok
 }
 
-func (k *keyed) markExamined(seq mq.Seq) {
-	if k.ahead.has(seq) {
+// SkipExamined passes over the seq that FirstUnexamined returned, because it will never be delivered.
+func (q *Queue) SkipExamined(seq mq.Seq) {
+	if k := q.keyed; k.ahead.has(seq) {
 		k.ahead.unexamined = seq + 1
 	} else {
 		k.unexamined = seq + 1
@@ -62,53 +73,36 @@ func (k *keyed) isExamined(seq mq.Seq) bool {
 	return seq < k.unexamined || k.ahead.has(seq) && seq < k.ahead.unexamined
 }
 
-// AddKeyed records the key and size of the seq that FirstUnexamined returned.
-func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
-	q.keyed.markExamined(seq)
-	isHead := q.keyed.window.Add(seq, key, bytes)
-	switch {
-	case !isHead:
-	case q.keyed.withholds && seq <= q.inherited.Highest() && q.slots.get(seq) == slotNone:
-		q.keyed.withheld = append(q.keyed.withheld, seq)
-	default:
-		q.keyed.candidates.main.push(seq)
-	}
+// AddKeyed records the key of the seq that FirstUnexamined returned.
+func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key) {
+	q.SkipExamined(seq)
+	q.keyed.index.Add(seq, key)
 }
 
-// WithholdInherited sets whether the queue skips the keys whose oldest message an earlier leader may have handed
-// out, and that nobody has claimed. It must be switched on before the first message is examined.
+// WithholdInherited sets whether the queue skips the keys whose next message an earlier leader may have handed
+// out, and that nobody has claimed.
 func (q *Queue) WithholdInherited(on bool) {
-	for _, seq := range q.keyed.withheld {
-		q.keyed.candidates.main.push(seq)
-	}
-	q.keyed.withholds, q.keyed.withheld = on, nil
+	q.keyed.withholds = on
+	q.keyed.index.Unpark()
 }
 
 // WithholdsInherited reports whether the queue is keyed, and WithholdInherited is on.
 func (q *Queue) WithholdsInherited() bool { return q.keyed != nil && q.keyed.withholds }
 
-// AddUnkeyed records that the seq that FirstUnexamined returned neither waits nor holds back other messages.
-func (q *Queue) AddUnkeyed(seq mq.Seq) {
-	q.keyed.markExamined(seq)
-	q.keyed.candidates.main.push(seq)
-}
-
 // ReleaseKeys records that first..last will never be delivered again, so they hold back no other message.
 // Settled implies it.
-func (q *Queue) ReleaseKeys(first, last mq.Seq) {
-	q.keyed.window.Remove(first, last, q.keyed.candidates.main.push)
-}
+func (q *Queue) ReleaseKeys(first, last mq.Seq) { q.keyed.index.Remove(first, last) }
 
 // PinKey makes a seq that is about to be settled hold its key until UnpinKey. It returns false if the seq is not
 // examined, so that its key is unknown.
 func (q *Queue) PinKey(seq mq.Seq) (examined bool) {
-	q.keyed.window.SetPinned(seq, true)
+	q.keyed.index.SetPinned(seq, true)
 	return q.keyed.isExamined(seq)
 }
 
 // UnpinKey releases the key of a seq that was passed to PinKey.
 func (q *Queue) UnpinKey(seq mq.Seq) {
-	q.keyed.window.SetPinned(seq, false)
+	q.keyed.index.SetPinned(seq, false)
 	q.ReleaseKeys(seq, seq)
 }
 
@@ -121,20 +115,36 @@ func (q *Queue) Upcoming(live Live) (seq mq.Seq, ok bool) {
 	if q.keyed == nil {
 		return q.First(live)
 	}
-	candidates := *q.frontOfCandidates(live)
-	if len(candidates) == 0 {
-		return 0, false
-	}
-	return candidates[0], true
+	seq, _, ok = q.nextKeyed(live)
+	return seq, ok
 }
 
-// frontOfCandidates is front for the candidates of a keyed queue.
-func (q *Queue) frontOfCandidates(live Live) *returnHeap {
-	return q.front(&q.keyed.candidates, func(part *returnHeap) {
-		for len(*part) > 0 && !q.isReady((*part)[0], live) {
-			part.pop()
+// nextKeyed returns the next seq of the current pass. Unless it was skipped, it has the index's turn.
+func (q *Queue) nextKeyed(live Live) (seq mq.Seq, wasSkipped, ok bool) {
+	k := q.keyed
+	isReady := func(seq mq.Seq) bool { return q.isReady(seq, live) }
+
+	for ; q.pass != SkipOverdue && len(k.skipped) > 0; k.skipped = k.skipped[1:] {
+		if isReady(k.skipped[0]) {
+			return k.skipped[0], true, true
 		}
-	})
+	}
+
+	for {
+		turn, ok := k.index.Upcoming(isReady)
+		switch {
+		case !ok:
+			return 0, false, false
+		case k.withholds && turn.MayBeOut && turn.Seq <= q.inherited.Highest() && q.slots.get(turn.Seq) == slotNone:
+			k.index.Park()
+		case q.pass == SkipOverdue && q.isOverdue(turn.Seq):
+			q.overdue.noteReady(turn.Seq)
+			k.skipped = append(k.skipped, turn.Seq)
+			k.index.Take()
+		default:
+			return turn.Seq, false, true
+		}
+	}
 }
 
 func (q *Queue) isReady(seq mq.Seq, live Live) bool {
@@ -150,26 +160,17 @@ func (q *Queue) isReady(seq mq.Seq, live Live) bool {
 // seqs to skip the seq later.
 func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	q.trimReturns(&q.returns.main, live)
-	candidates := q.frontOfCandidates(live)
-	if len(*candidates) == 0 {
+	seq, wasSkipped, ok := q.nextKeyed(live)
+	if !ok || !q.mayHandOut(seq, limit) {
 		return 0, false, false
 	}
-	seq = (*candidates)[0]
-	if !q.mayHandOut(seq, limit) {
-		return 0, false, false
+
+	if wasSkipped {
+		q.keyed.skipped = q.keyed.skipped[1:]
+	} else {
+		q.keyed.index.Take()
 	}
 	s := q.slots.get(seq)
-	candidates.pop()
 	q.uncountUnheld(s)
 	return seq, s == slotReturned || s == slotNone && q.IsInherited(seq), true
 }
-
-// noteReady handles a seq that is ready again.
-func (k *keyed) noteReady(seq mq.Seq) {
-	if k.isHead(seq) {
-		k.candidates.main.push(seq)
-	}
-}
-
-// isHead reports whether seq is examined, and waits for no other message.
-func (k *keyed) isHead(seq mq.Seq) bool { return k.isExamined(seq) && !k.window.Waits(seq) }

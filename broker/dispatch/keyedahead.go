@@ -36,7 +36,8 @@ func (q *Queue) ExamineFirst(undone Undone) (restarted bool) {
 		}
 		return true
 	})
-	q.keyed = &keyed{unexamined: 1, ahead: a}
+	q.resetKeyed(q.keyed.holding, q.keyed.concurrency)
+	q.keyed.ahead = a
 	return true
 }
 

@@ -2,16 +2,17 @@ package dispatch
 
 import "warren/mq"
 
-// slot is the state of a seq that was handed out: untracked, requeued, deferred, or checked out to a holder,
+// slot is the state of a seq that was handed out: untracked, requeued, deferred, scheduled, or checked out to a holder,
 // with flags.
 type slot uint32
 
 const (
-	slotNone     slot = 0
-	slotReturned slot = 1 // ready again; redelivered when handed out
-	slotUnsent   slot = 2 // ready again, but never reached a client; see ReturnUnsent
-	slotDeferred slot = 3 // neither held nor ready; see Defer
-	holderBase   slot = 4 // holder h is slot holderBase+h
+	slotNone      slot = 0
+	slotReturned  slot = 1 // ready again; redelivered when handed out
+	slotUnsent    slot = 2 // ready again, but never reached a client; see ReturnUnsent
+	slotDeferred  slot = 3 // neither held nor ready; see Defer
+	slotScheduled slot = 4 // never ready; see Schedule
+	holderBase    slot = 5 // holder h is slot holderBase+h
 
 	// Flags of a held slot.
 	flagSettling       slot = 1 << 31

@@ -135,7 +135,7 @@ func (q *Queue) hasUntried() bool {
 func (q *Queue) nextRepeat(live Live) (mq.Seq, bool) {
 	for q.overdue != nil && q.overdue.ready.Len() > 0 {
 		turn, seq, _ := q.overdue.ready.First()
-		if q.isReady(seq, live) && (q.keyed == nil || q.keyed.isHead(seq)) {
+		if q.isReady(seq, live) && (q.keyed == nil || q.keyed.index.IsAdmitted(seq)) {
 			return seq, true
 		}
 		q.overdue.ready.Delete(turn)

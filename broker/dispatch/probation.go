@@ -136,7 +136,7 @@ func (q *Queue) RecordResponse(k Key, r Response) {
 		if isOutdated {
 			r.Overdue = h.Overdue - min(r.Late, h.Overdue)
 		}
-		h.Overdue = r.Overdue
+		h.Overdue, h.silentSinceMs = r.Overdue, 0
 
 		switch {
 		case r.Late > 0:

@@ -24,7 +24,7 @@ type Live interface {
 // outstanding) or if its slot marks it as requeued. While a priority queue is sorted by rank (see ranks.go),
 // ranks tracks the fresh seqs instead of cursor.
 type Queue struct {
-	// OnHold, if not nil, is called when a seq is checked out or checked in.
+	// OnHold, if not nil, is called when a seq is checked out or scheduled, and when that ends.
 	OnHold func(seq mq.Seq, held bool)
 
 	linkMessages int // a consumer's initial link credit
@@ -43,6 +43,8 @@ type Queue struct {
 	nHeapEntries      int         // total length of the returns heaps
 	nReturned         int         // outstanding and ready again
 	nDeferred         int         // outstanding as deferred
+	nScheduled        int         // outstanding as scheduled
+	firstUnscheduled  mq.Seq      // see FirstUnscheduled
 	nHeld             int         // outstanding and checked out
 	nSettling         int         // held seqs that are settling or withdrawn
 	nDetached         int         // held seqs whose holder is not an attached consumer
@@ -292,7 +294,7 @@ func (q *Queue) makeReady(seq mq.Seq, state slot) {
 	q.slots.set(seq, state)
 	q.nReturned++
 	if q.keyed != nil {
-		q.keyed.noteReady(seq)
+		q.keyed.index.Return(seq)
 	}
 	if q.nHeapEntries > 64 && q.nHeapEntries > 2*q.nReturned {
 		q.rebuildReturns()
@@ -309,6 +311,8 @@ func (q *Queue) uncountUnheld(s slot) {
 		q.nReturned-- // the heap entry is removed lazily
 	case slotDeferred:
 		q.nDeferred--
+	case slotScheduled:
+		q.nScheduled--
 	}
 }
 
@@ -366,6 +370,9 @@ func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 		return
 	case s < holderBase:
 		q.uncountUnheld(s)
+		if s == slotScheduled && q.OnHold != nil {
+			q.OnHold(seq, false)
+		}
 	default:
 		q.checkIn(seq, s)
 		q.clearCheckoutTime(seq)
@@ -422,7 +429,7 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 			}
 			continue
 		}
-		if at, ok := live.Next(seq); !ok || at != seq {
+		if at, ok := live.Next(seq); !ok || at != seq || s == slotScheduled {
 			continue
 		}
 		q.uncountUnheld(s)

@@ -81,9 +81,10 @@ func TestMarksCoverWhatAnEarlierLeaderMayHaveDelivered(t *testing.T) {
 }
 
 func TestMarksOmitMessagesThatOnlyWaitForTheirKeys(t *testing.T) {
-	q, l := NewKeyed(), newLiveSet(100)
+	l := newLiveSet(100)
+	q := NewKeyed(l, 1)
 	for seq := range mq.Seq(100) {
-		q.AddKeyed(seq+1, keyorder.Key(seq%2), 1)
+		q.AddKeyed(seq+1, keyorder.Key(1+seq%2))
 	}
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 3})
 	drain(q, l, noLimit)

@@ -108,6 +108,18 @@ func (r *Responded) Layout(c *fields.Codec) {
 	c.UpTo(math.MaxUint32, &r.LastTimeout)
 }
 
+// Progress is the content of a FrameProgress: the deliveries that a client is still working on.
+type Progress struct {
+	Holder
+	Seqs []mq.Seq
+}
+
+// Layout lists the fields of the frame.
+func (p *Progress) Layout(c *fields.Codec) {
+	p.Holder.layout(c)
+	c.Uints(&p.Seqs)
+}
+
 // Superseded is the content of a FrameSuperseded, which names no group.
 type Superseded struct{ dispatch.Key }
 

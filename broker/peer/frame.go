@@ -58,6 +58,9 @@ const (
 	FrameInterrupted
 )
 
+// FrameProgress goes from a home to a leader: Progress. It needs meta.LevelProgress.
+const FrameProgress = 40
+
 // The frames of package blocking, from any node to all.
 const (
 	FrameDiskReport  = 37 + iota // the queues that fill the sender's disk

@@ -53,4 +53,5 @@ const (
 	KindChecked // restart
 	KindTrash   // trash
 	KindDiscard
+	KindScheduled
 )

@@ -20,6 +20,9 @@ var (
 	// CallDelayed lists the messages of a delayed exchange from a seq on, and CallNextDue by their due times.
 	CallDelayed = remote.New(KindDelayed, fields.Uint[mq.Seq], fields.Many((*Delayed).layout))
 	CallNextDue = remote.New(KindNextDue, fields.Nothing, fields.Many((*Delayed).layout))
+	// CallScheduled is like CallNextDue, also for a client's queue, and with IDs. It needs meta.LevelSchedules. A request
+	// that is not empty selects the message with that ID.
+	CallScheduled = remote.New(KindScheduled, fields.Text[string], fields.Many((*Delayed).layoutWithID))
 	// CallSendDelayed routes a delayed message early, and CallCancelDelayed deletes one. They report whether it was
 	// still waiting.
 	CallSendDelayed   = remote.New(KindSendDelayed, fields.Uint[mq.Seq], fields.Bool)
@@ -69,13 +72,15 @@ const (
 	MessageWaits          // the message is moved once a full destination queue accepts it
 )
 
-// Delayed is a message that waits in a delayed exchange.
+// Delayed is a scheduled message of a queue or a delayed exchange.
 type Delayed struct {
 	Seq        mq.Seq // identifies it in the exchange
 	DueMs      int64  // wall clock, milliseconds since 1970
 	Exchange   string // to which it was published
 	RoutingKey string
 	BodyBytes  uint64
+	// ID and Recurrence are empty if the message has none.
+	ID, Recurrence string
 }
 
 func (d *Delayed) layout(c *fields.Codec) {
@@ -83,6 +88,11 @@ func (d *Delayed) layout(c *fields.Codec) {
 	c.Int(&d.DueMs)
 	c.Text(&d.Exchange, &d.RoutingKey)
 	c.Uint(&d.BodyBytes)
+}
+
+func (d *Delayed) layoutWithID(c *fields.Codec) {
+	d.layout(c)
+	c.Text(&d.ID, &d.Recurrence)
 }
 
 // CancelDelayed is the request of CallCancelDelayed.

@@ -126,12 +126,16 @@ type QueueStat struct {
 	Consumers      uint32
 	// SingleActive is the single active consumer, if the queue has one.
 	SingleActive dispatch.Key
+	Scheduled    uint64 // neither ready nor unacknowledged
 }
 
 func (st *QueueStat) layout(c *fields.Codec) {
 	c.Uint(&st.Ready, &st.Unacked)
 	c.Uint(&st.Consumers)
 	keyLayout(&st.SingleActive, c)
+	if c.Follows(st.Scheduled != 0) {
+		c.Uint(&st.Scheduled)
+	}
 }
 
 // Active reports whether a consumer of a node's incarnation is the single active one.

@@ -27,9 +27,8 @@ type Handover struct {
 	Content         mq.Content
 	Failed          uint32 // its failed deliveries in the source queue
 	Annotations     string // of its returns and its reject in the source queue
-	// Delivered and ExpiryMs are used for a recall: a consumer may have received the message, and its stored expiry.
-	Delivered bool
-	ExpiryMs  int64
+	Delivered       bool   // a consumer may have received the message; used for a recall
+	ExpiryMs        int64  // as it is stored
 	// HoldsKey is set if the source queue has not released the message's deduplication key.
 	HoldsKey bool
 	// Owed lists the destination queues. It is nil before routing.
@@ -123,7 +122,7 @@ func (r *Router) packRouted(v *meta.View, x *Handover) (p Parcel, err error) {
 	case x.Why == address.Committed, x.Why == address.Published:
 		m = buildCommittedMessage(x.Flags, content)
 	case x.Why == address.DelayOver:
-		m, err = buildDelayedMessage(x.Queue, x.Flags, content)
+		m, err = buildDelayedMessage(x, content)
 	default:
 		m, err = buildDeadLetter(x.Address, x.Flags, content, r.nowMs())
 	}

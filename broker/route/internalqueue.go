@@ -28,8 +28,8 @@ func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 	}
 	switch role {
 	case meta.RoleDelayed:
-		if delayMs, ok := format.Delay(w.Headers()); ok {
-			w.addInternalQueue(q, delayMs)
+		if delayMs, ok := format.Delay(w.Headers()); ok || w.isScheduledIn(q) {
+			w.addInternalQueue(q, max(1, delayMs))
 			return true
 		}
 	case meta.RoleDeduplication:
@@ -45,7 +45,9 @@ func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 func (w *walk) addInternalQueue(q *meta.Queue, keepMs int64) {
 	if !w.seenQueue[q.ID] {
 		w.seenQueue[q.ID] = true
-		w.targets = append(w.targets, Target{Group: q.Group, ttlMs: -1, KeepMs: keepMs, Queues: []mq.QueueID{q.ID}, Windows: w.windowsOf(q, false)})
+		w.targets = append(w.targets, Target{
+			Group: q.Group, ttlMs: -1, KeepMs: keepMs, Queues: []mq.QueueID{q.ID}, Windows: w.windowsOf(q, false), scheduling: w.schedulingOf(q),
+		})
 	}
 }
 

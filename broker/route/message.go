@@ -71,10 +71,11 @@ type Message struct {
 	Delivered       bool           // it must be flagged as redelivered
 	Receipt         *queue.Receipt // set for a handover that has a ticket
 	Claim           *mq.Claim      // set for a message that a link publishes exactly once
+	dueMs           int64          // set for a scheduled message that returns from the trash
 }
 
-// Expiry returns when m expires in the queues of a target; 0 means never.
-func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
+// expiry returns when m expires in the queues of a target; 0 means never.
+func (m *Message) expiry(t *Target, nowMs func() int64) int64 {
 	switch {
 	case t.KeepMs > 0:
 		return max(1, mq.AddMs(nowMs(), t.KeepMs))

@@ -38,18 +38,23 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 	}
 
 	takesUndoneFirst := q.Role == meta.ClientQueue && !q.IsStream() && v.Level() >= meta.LevelUndoneFirst
-	if x.Why == address.Undone && takesUndoneFirst {
+	hasID := q.Role == meta.RoleDelayed && x.Flags&queue.Scheduled != 0 && v.Level() >= meta.LevelSchedules // it must not replace a newer one
+	if x.Why == address.Undone && (takesUndoneFirst || hasID) {
 		m.Flags |= queue.Undone
 	}
 
 	target := Target{Group: q.Group, ttlMs: -1, Queues: []mq.QueueID{q.ID}}
 	if q.Role == meta.RoleDelayed { // the stored expiry is the due time
-		target.KeepMs = max(1, x.ExpiryMs-m.NowMs)
+		target.KeepMs, target.scheduling = max(1, x.ExpiryMs-m.NowMs), schedulingIn(v, q)
 	} else {
 		var refuses bool
 		if target.ttlMs, refuses, _ = arguments.OnArrival(q); refuses {
 			target.Flags = queue.Refusable
 		}
+	}
+
+	if dueMs := queue.ScheduledTime(x.ExpiryMs); dueMs != 0 && q.MayHaveScheduled() {
+		m.dueMs, target.scheduling = dueMs, schedulingIn(v, q)
 	}
 	return Parcel{Message: m, Targets: []Target{target}, Source: x.Source}
 }

@@ -25,6 +25,8 @@ type Target struct {
 	// Windows are the deduplication windows of the queues and of the exchanges on the path. Usually there are
 	// none.
 	Windows []queue.Window
+	// scheduling says how the queues find out whether a message is for later.
+	scheduling scheduling
 }
 
 // Router finds the queues that messages reach. It is safe for concurrent use.
@@ -233,15 +235,16 @@ func (w *walk) addQueue(q *meta.Queue) {
 	if refuses {
 		flags = queue.Refusable
 	}
-	t := w.targetFor(targetClass{q.Group, ttlMs}, windows)
+	t := w.targetFor(targetClass{q.Group, ttlMs, w.schedulingOf(q)}, windows)
 	t.Queues = append(t.Queues, q.ID)
 	t.Flags |= flags
 }
 
 // targetClass is what the queues of a Target have in common, apart from their windows.
 type targetClass struct {
-	group mq.GroupID
-	ttlMs int64
+	group      mq.GroupID
+	ttlMs      int64
+	scheduling scheduling
 }
 
 // targetsScanned is how many targets are searched without an index.
@@ -250,7 +253,7 @@ const targetsScanned = 32
 // targetFor returns the target for a client's queue, and adds it if necessary.
 func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
 	matches := func(t Target) bool {
-		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == keepNone && t.Fanout == NotSubscribed && slices.Equal(t.Windows, windows)
+		return class == targetClass{t.Group, t.ttlMs, t.scheduling} && t.KeepMs == keepNone && t.Fanout == NotSubscribed && slices.Equal(t.Windows, windows)
 	}
 	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], matches); at >= 0 {
 		return &w.targets[at]
@@ -267,6 +270,6 @@ func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
 		}
 		w.byClass[class] = append(w.byClass[class], at)
 	}
-	w.targets = append(w.targets, Target{Group: class.group, ttlMs: class.ttlMs, Windows: windows})
+	w.targets = append(w.targets, Target{Group: class.group, ttlMs: class.ttlMs, Windows: windows, scheduling: class.scheduling})
 	return &w.targets[at]
 }

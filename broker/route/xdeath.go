@@ -11,6 +11,7 @@ import (
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"
+	"warren/mq/schedule"
 )
 
 type rewrittenMessage struct {
@@ -38,13 +39,24 @@ func buildDeadLetter(to *address.Address, flags uint8, c mq.Content, atMs int64)
 	return rewrittenMessage{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.TrustedDeathHeaders, ttlMs: -1}, nil
 }
 
-// buildDelayedMessage builds the message that leaves a delayed exchange. Its TTL starts then.
-func buildDelayedMessage(exchange string, flags uint8, c mq.Content) (rewrittenMessage, error) {
-	content, keys, err := format.WithElapsedDelay(c)
-	if err != nil {
-		return rewrittenMessage{}, fmt.Errorf("properties of a delayed message: %w", err)
+// buildDelayedMessage builds a scheduled message that is due. Its TTL starts then.
+func buildDelayedMessage(x *Handover, c mq.Content) (rewrittenMessage, error) {
+	m := rewrittenMessage{flags: x.Flags, ttlMs: format.TTL(c)}
+	if x.IsDueInQueue() {
+		m.content, m.keys = schedule.Delivered(c, queue.ScheduledTime(x.ExpiryMs)), [][]byte{[]byte(x.Key)}
+		return m, nil
 	}
-	return rewrittenMessage{content: content, exchange: exchange, keys: keys, flags: flags, ttlMs: format.TTL(c)}, nil
+
+	if x.Flags&queue.Scheduled != 0 {
+		c = schedule.Delivered(c, x.ExpiryMs)
+	}
+
+	var err error
+	if m.content, m.keys, err = format.WithElapsedDelay(c); err != nil {
+		return m, fmt.Errorf("properties of a delayed message: %w", err)
+	}
+	m.exchange = x.Queue
+	return m, nil
 }
 
 // isCycle reports whether a message would return to a queue that dead-lettered it, with no rejection since.

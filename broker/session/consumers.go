@@ -151,6 +151,7 @@ type Consumer struct {
 
 	Exclusive bool
 	Single    bool   // the queue has x-single-active-consumer set
+	TimedOut  bool   // it has settled nothing since a delivery timed out
 	TimeoutMs uint64 // 0 means no timeout
 }
 
@@ -167,6 +168,7 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consu
 			list = append(list, Consumer{
 				ID: c.id, Queue: c.queue, NoAck: c.spec.NoAck, Prefetch: c.prefetch, Args: c.spec.Args, Waiting: c.pending.Len(),
 				Active: !singleActive, Exclusive: c.spec.Exclusive, Single: singleActive, TimeoutMs: c.timeoutMs, Unacked: c.unsettledCountLocked(),
+				TimedOut: c.timeouts.timedOut.Load() && !c.timeouts.settlesLate,
 			})
 		}
 		c.mu.Unlock()

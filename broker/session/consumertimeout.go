@@ -119,6 +119,8 @@ func (t *tracker) handleTimedOut(from mq.NodeID, p *fields.Reader) {
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
+		t.slog.Warn("a worker on this node has exceeded its consumer timeout", "vhost", c.queue.VHost, "queue", c.queue.Name,
+			"consumer_tag", c.spec.Tag, "connection", c.session.conn, "user", c.session.user)
 		t.revokeLocked(c, u.Seqs, notice.BeginsProbation, notice.Time)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"warren/broker/route"
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -39,6 +40,9 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (fo
 	}
 	if p.MQTT && format.PropertiesBytes(p.Content) > mqttPropertiesBytesMax {
 		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "the properties of the message take more than %d bytes; put the data into its payload", mqttPropertiesBytesMax)
+	}
+	if err := route.CheckSchedule(v, p.Content, nil); err != nil {
+		return format.SenderKeys{}, err
 	}
 	if p.Direct() {
 		return permit.Direct(s.topology.Access(), v, p.Content, keyChecked)

@@ -71,6 +71,9 @@ func (s *Session) checkAndRoute(p *mq.Publish, r *routing) (err error) {
 	if err == nil && (!cached || len(r.senderKeys.Keys) > 0) {
 		r.Result, err = s.findRoute(v, resets, p, r.senderKeys.Keys)
 	}
+	if err == nil && len(r.Targets) > 0 {
+		err = route.CheckSchedule(v, p.Content, r.Targets)
+	}
 	return err
 }
 

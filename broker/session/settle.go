@@ -17,6 +17,11 @@ var endingFrames = [...]byte{mq.Detached: peer.FrameDetached, mq.Interrupted: pe
 
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
+	if st.Verdict == mq.Progress {
+		s.home.tracker.reportProgress(st.Held)
+		return nil
+	}
+
 	s.settleLate(st.Verdict, st.Late)
 	for _, id := range st.Revoked {
 		s.home.tracker.reportResponse(s.consumer(id))

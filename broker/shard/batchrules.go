@@ -9,7 +9,7 @@ import "warren/mq"
 type limitedQueues struct {
 	byPolicy     map[*leaderQueue]bool // whether their limits may depend on a policy
 	missingIndex uint64                // if the View lacks one of them, or its change, an index that the View must reach; otherwise 0
-	awaitsSizes  bool                  // the sizes of the messages in one of them are being read from disk
+	awaitsSizes  bool                  // the sizes or due times of the messages in one of them are being read from disk
 }
 
 // add adds the queues of a message, at least one of which refuses publishes according to its sender.
@@ -23,7 +23,7 @@ func (lq *limitedQueues) add(l *leader, ids []mq.QueueID) {
 		case !l.pauses.hasRequiredRecord(q, l.state.Queue(id)): // even its declared limits may be outdated
 			lq.missingIndex = max(lq.missingIndex, l.state.Queue(id).RequiredView())
 		case q.rules.Refuse:
-			anyRefuses, lq.awaitsSizes = true, lq.awaitsSizes || q.awaitsSizes()
+			anyRefuses, lq.awaitsSizes = true, lq.awaitsSizes || q.awaitsSizes() || q.awaitsSchedule()
 			lq.note(q, false)
 		}
 	}

@@ -12,7 +12,7 @@ type sizes struct{ featureBase }
 // BodySense returns the index options that record what leaders need to know about messages on disk: the body
 // size and whether the message has a priority.
 func BodySense() segment.IndexOptions {
-	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority | queue.Undone}
+	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority | queue.Undone | queue.Scheduled}
 }
 
 // bodySize32 returns the size that counts against a byte limit: the body without the properties.
@@ -32,6 +32,7 @@ func (sz *sizes) trackSizes(q *leaderQueue) {
 	for _, seq := range q.dispatcher.HeldSeqs() {
 		w.setHeld(seq, true)
 	}
+	q.dispatcher.EachScheduled(func(seq mq.Seq) { w.setHeld(seq, true) })
 	q.sizes, q.dispatcher.OnHold = w, w.setHeld
 	sz.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { w.Add(seq, int64(recordBodySize(r))) }, &w.complete)
 }

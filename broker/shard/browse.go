@@ -85,8 +85,8 @@ func (b *browser) collectByDue() (next mq.Seq, _ error) {
 	return 0, err
 }
 
-// listRetries returns the earliest delayed retries, at most n and at most delayedShownMax.
-func (b *browser) listRetries(n uint64) (due []delayedMessage, _ error) {
+// listRetries returns the earliest delayed retries, at most n and at most scheduledShownMax.
+func (b *browser) listRetries(n uint64) (due []timedMessage, _ error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.termEnded {
@@ -96,8 +96,7 @@ func (b *browser) listRetries(n uint64) (due []delayedMessage, _ error) {
 	if st == nil || q == nil || q.retries == nil {
 		return nil, nil
 	}
-	q.retries.compact(q, st, 0)
-	return q.retries.dueHeap.earliest(int(min(n, delayedShownMax))), nil
+	return q.retries.due.earliest(int(min(n, scheduledShownMax)), q.isStaleRetry(st)), nil
 }
 
 // captureRetry captures one message that waits for a retry, and its state. chunk is nil if the delay has
@@ -179,7 +178,7 @@ func (b *browser) skipReady(st *queue.Queue, q *leaderQueue) bool {
 
 func nextReady(st *queue.Queue, q *leaderQueue, from mq.Seq) (mq.Seq, bool) {
 	seq, ok := st.Next(from)
-	for ok && q != nil && (q.dispatcher.IsHeld(seq) || q.dispatcher.IsDeferred(seq)) {
+	for ok && q != nil && (q.dispatcher.IsHeld(seq) || q.dispatcher.IsDeferred(seq) || q.dispatcher.IsScheduled(seq)) {
 		seq, ok = st.Next(seq + 1)
 	}
 	return seq, ok
@@ -200,6 +199,8 @@ func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message
 			m.State = browse.Unacked
 		case q.dispatcher.IsDeferred(seq):
 			m.State, m.DueMs = browse.Waiting, st.DueTime(seq)
+		case q.dispatcher.IsScheduled(seq):
+			return browse.Message{Seq: seq, State: browse.Scheduled, DueMs: st.DueTime(seq)}
 		}
 	}
 	if m.Redelivered {

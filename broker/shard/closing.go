@@ -152,7 +152,8 @@ func (cs *closings) countDeletedMessages(rec *meta.Queue, reason string) {
 		return
 	}
 
-	n := cs.l.queueCounts(rec.ID).Ready
+	counts := cs.l.queueCounts(rec.ID)
+	n := counts.Ready + counts.Scheduled
 	if q := cs.l.queues[rec.ID]; q != nil {
 		n -= min(n, uint64(q.dispatcher.Expired()))
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // When a consumer holds a delivery beyond its timeout, the leader requeues that message and notifies the
-// consumer's node. Holders are not replicated, so nothing is proposed unless the retry is delayed (returns.go). A
+// consumer's node. Holders are not replicated, so nothing is proposed unless the timeout is counted (returns.go). A
 // settlement that the node sent before the notification is committed as usual; for others, see latesettlement.go.
 //
 // The consumer is then on probation (see package dispatch). Its node repeats that state, and the ages of its
@@ -49,6 +49,7 @@ func (ts *timeouts) noteTimeout(q *leaderQueue, timeout uint32) {
 		return
 	}
 	q.dispatcher.SetTime(ts.clock())
+	ts.l.stalls.withTimeouts[q.id] = true
 	if q.timeout.shortest == 0 || timeout < q.timeout.shortest {
 		q.timeout.shortest = timeout
 		ts.forget(q) // stop the timer, because the next timeout may be due sooner
@@ -63,6 +64,21 @@ func (ts *timeouts) inherit(q *leaderQueue, k dispatch.Key, held *peer.Unacked) 
 	}
 	ts.forget(q)
 	ts.arm(q, 1)
+}
+
+// Progressed handles a peer.FrameProgress. It restarts the timeouts of those messages that the consumer still holds.
+func (s *Replica) Progressed(p peer.Progress) {
+	s.withTerm(p.Term, func(l *leader) {
+		q := l.queues[p.Queue]
+		if q == nil {
+			return
+		}
+
+		if q.timeout.shortest > 0 {
+			q.dispatcher.SetTime(l.timeouts.clock())
+		}
+		q.dispatcher.RecordProgress(p.Key, p.Seqs)
+	})
 }
 
 // armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
@@ -87,7 +103,7 @@ func (ts *timeouts) arm(q *leaderQueue, units uint32) {
 
 // requeueTimedOut requeues timed-out deliveries, and notifies their nodes before any redelivery.
 func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
-	if q.rules.Retry.Returned && ts.l.relocations.isAway(q.id) { // the log would refuse the delay of a retry; the next group continues the timeouts
+	if q.rules.CountsTimeouts() && ts.l.relocations.isAway(q.id) { // the log would refuse the counts; the next group continues the timeouts
 		ts.forget(q)
 		ts.arm(q, 1)
 		return
@@ -110,8 +126,8 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		q.dispatcher.RecordTimeout(k, len(seqs))
 		ts.sendTimedOut(q, k, seqs, now)
 		ts.applyLateVerdicts(q, seqs)
-		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
-			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
+		if q.rules.CountsTimeouts() { // otherwise the messages are ready at once, and nothing is proposed
+			ts.l.returns.proposeCounts(q, q.rules.TimeoutFails, nil, func(each func(mq.Seq)) {
 				for _, seq := range slices.DeleteFunc(seqs, q.dispatcher.IsWithdrawn) {
 					q.dispatcher.Withdraw(seq)
 					each(seq)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/broker/route/address"
 	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -106,7 +107,7 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 	switch {
 	case r.ifUnused && (st.Consumers > 0 || arguments.HasSharedMember(ds.host.View(), r.q.rec)):
 		return r.q.rec.InUseError()
-	case r.ifEmpty && (r.readyCount > 0 || r.q.dispatcher.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
+	case r.ifEmpty && (r.readyCount > 0 || r.q.dispatcher.Deferred() > 0 || ds.hasScheduled(r.q) || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
 		return r.q.rec.NotEmptyError()
 	}
 	return nil
@@ -269,4 +270,18 @@ func (ds *deletions) expireDue() {
 	if len(qt.due) > 0 {
 		qt.scheduleTurn()
 	}
+}
+
+// hasScheduled includes the messages that are due, and on their way to the queue's end.
+func (ds *deletions) hasScheduled(q *leaderQueue) bool {
+	if ds.state.Queue(q.id) == nil {
+		return false
+	}
+
+	for _, why := range ds.l.sender.MessagesInHandover(q.id) {
+		if why == address.DelayOver {
+			return true
+		}
+	}
+	return q.dispatcher.Scheduled() > 0
 }

@@ -85,7 +85,7 @@ func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
 	exhausted = dv.deliverPass(q, st, now)
 	if q.dispatcher.HasProbation() {
-		q.dispatcher.ReachNewMessages(st.Count())
+		q.dispatcher.ReachNewMessages(q.count(st))
 		for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
 			q.dispatcher.SetPass(pass)
 			exhausted = exhausted && dv.deliverPass(q, st, now)
@@ -102,9 +102,6 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (e
 	var out *output // of the previous delivery, which went to outIncarnation
 	var outIncarnation mq.IncarnationID
 	for q.allowance() > 0 && !dv.l.exits.pausesDeliveries(q) && (q.keys != nil || !q.awaitsReturn(st)) { // a returned message holds back only its key
-		if q.keys != nil && q.dispatcher.CanDeliver() {
-			dv.l.keyOrders.lookAhead(q, st)
-		}
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}
@@ -215,9 +212,6 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		var seq mq.Seq
 		var redelivered, ok bool
 		if st != nil && !q.isPaused() {
-			if q.keys != nil {
-				dv.l.keyOrders.lookAhead(q, st)
-			}
 			if dv.flow.AnyClosed() && !dv.admitHead(q, st, g.From) {
 				break // dispatched again when the window admits the queue
 			}

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"container/heap"
 	"time"
 
@@ -10,9 +11,9 @@ import (
 	"warren/mq"
 )
 
-// A message's expiry is a wall clock time that its home node computes during routing. The leader acts on
-// it only at the head of the queue, as RabbitMQ does: an expired message behind a live one is counted
-// until it reaches the head. ttlstart.go and expiryclock.go keep commits from using up a TTL.
+// A message's expiry is a wall clock time that its home node computes during routing. Most messages expire in the order of
+// their queue, so the leader watches its head; earlyexpiry.go has the others. ttlstart.go and expiryclock.go keep commits
+// from using up a TTL.
 
 // expiryWaitMax is the longest sleep of the group's expiry timer. A timer does not notice a jump of the wall
 // clock, so this bounds the delay after one.
@@ -21,7 +22,7 @@ const expiryWaitMax = time.Second
 // expiryBatchMax is about how many messages one run of that timer may remove across all queues.
 const expiryBatchMax = 4 * WithdrawnMax
 
-// expiries removes expired messages. One timer watches the heads and delayed retries of all queues.
+// expiries removes expired messages. Its timer also serves the other times of all queues.
 type expiries struct {
 	featureBase
 	heads   dueHeap
@@ -31,12 +32,25 @@ type expiries struct {
 	nExtensions int // of all queues
 }
 
+// watchedTime is a reason to dispatch a queue at a certain time.
+type watchedTime int
+
+const (
+	headTime     watchedTime = iota // a head expires
+	earlyTime                       // another message does
+	retryTime                       // a delayed retry is due
+	scheduleTime                    // a scheduled message is
+	watchedTimes
+)
+
 type queueExpiry struct {
-	mayExpire bool  // false only if no message in the queue has an expiry
-	headMs    int64 // when the head expires, if it is watched
-	retryMs   int64 // when the first delayed retry is due
-	dueMs     int64 // the earlier of headMs and retryMs; 0 if the queue is not in the heap
-	index     int   // position in expiries.heads
+	mayExpire bool                // false only if no message in the queue has an expiry
+	timesMs   [watchedTimes]int64 // 0 unless it is watched
+	dueMs     int64               // the earliest of those; 0 if the queue is not in the heap
+	index     int                 // position in expiries.heads
+
+	latest latestExpiry
+	early  *earlyExpiries // nil until a message expires before an earlier one
 
 	passedSeq  mq.Seq      // messages up to this one have waited while no consumer could take them
 	extensions []extension // in the order of their messages
@@ -50,7 +64,7 @@ func isExpired(expiryMs, nowMs int64, redelivered bool) bool {
 	if expiryMs == queue.ExpiresAtOnce {
 		return redelivered
 	}
-	return expiryMs != 0 && expiryMs <= nowMs
+	return expiryMs > 0 && expiryMs <= nowMs
 }
 
 // expire withdraws an expired message that was picked for k. If the queue is throttled, it requeues the
@@ -74,7 +88,7 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 		}
 		seq, at, ok := q.removableHead(st, rank)
 		if !ok {
-			q.expiry.mayExpire = foundHead || st.Count() > 0
+			q.expiry.mayExpire = foundHead || q.count(st) > 0
 			break
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
@@ -105,18 +119,21 @@ func (ex *expiries) expireAfterGet(q *leaderQueue, st *queue.Queue) {
 	}
 }
 
-// watchHead sets the time at which a queue's first message expires. 0 and ExpiresAtOnce cancel the watch.
-func (ex *expiries) watchHead(q *leaderQueue, headMs int64) {
-	q.expiry.headMs = max(0, headMs)
-	ex.updateHeapPosition(q)
+// watch sets one of the times of a queue. 0 and ExpiresAtOnce cancel it.
+func (ex *expiries) watch(q *leaderQueue, which watchedTime, ms int64) {
+	if ms = max(0, ms); ms != q.expiry.timesMs[which] {
+		q.expiry.timesMs[which] = ms
+		ex.updateHeapPosition(q)
+	}
 }
 
 func (ex *expiries) updateHeapPosition(q *leaderQueue) {
 	watched := q.expiry.dueMs != 0
-	q.expiry.dueMs = q.expiry.headMs
-	if q.expiry.dueMs == 0 || q.expiry.retryMs != 0 && q.expiry.retryMs < q.expiry.dueMs {
-		q.expiry.dueMs = q.expiry.retryMs
+	q.expiry.dueMs = 0
+	for _, ms := range q.expiry.timesMs {
+		q.expiry.dueMs = min(cmp.Or(q.expiry.dueMs, ms), cmp.Or(ms, q.expiry.dueMs))
 	}
+
 	switch {
 	case q.expiry.dueMs == 0 && watched:
 		heap.Remove(&ex.heads, q.expiry.index)
@@ -146,6 +163,7 @@ func (ex *expiries) stop() {
 	if ex.timer != nil {
 		ex.timer.Stop()
 	}
+	ex.l.eachQueue(ex.forgetEarly)
 }
 
 func (ex *expiries) markDueQueues() {
@@ -156,14 +174,12 @@ func (ex *expiries) markDueQueues() {
 		if st := ex.state.Queue(q.id); st != nil {
 			work += int(min(st.Count(), WithdrawnMax))
 		}
-		if q.expiry.headMs != 0 && q.expiry.headMs <= now {
-			ex.watchHead(q, 0)
-			ex.l.markDirty(q)
+		for which, ms := range q.expiry.timesMs {
+			if ms <= now {
+				ex.watch(q, watchedTime(which), 0)
+			}
 		}
-		if q.expiry.retryMs != 0 && q.expiry.retryMs <= now {
-			ex.watchRetry(q, 0)
-			ex.l.markDirty(q)
-		}
+		ex.l.markDirty(q)
 	}
 	ex.arm()
 }
@@ -194,12 +210,7 @@ func (h *dueHeap) Pop() any {
 
 func (ex *expiries) forget(q *leaderQueue) {
 	ex.dropExtensions(q, len(q.expiry.extensions))
-	q.expiry.headMs, q.expiry.retryMs = 0, 0
-	ex.updateHeapPosition(q)
-}
-
-// watchRetry sets the time of a queue's first delayed retry; 0 if it has none.
-func (ex *expiries) watchRetry(q *leaderQueue, dueMs int64) {
-	q.expiry.retryMs = dueMs
+	ex.forgetEarly(q)
+	q.expiry.timesMs = [watchedTimes]int64{}
 	ex.updateHeapPosition(q)
 }

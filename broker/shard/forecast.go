@@ -63,7 +63,7 @@ func (ll *lengthLimits) forecast(rec *meta.Queue, limits ProposedLimits, result 
 	st := ll.state.Queue(rec.ID)
 	ready := int64(st.Count())
 	if q != nil {
-		ready -= int64(q.dispatcher.Unacked())
+		ready -= int64(q.dispatcher.Unacked() + q.dispatcher.Scheduled())
 	}
 	if limits.MaxLength >= 0 {
 		f.OverLength = max(0, ready-limits.MaxLength)
@@ -104,7 +104,7 @@ func (ll *lengthLimits) countOverBytes(rec *meta.Queue, maxBytes int64, done fun
 	priorities.UndoneFirst = arguments.GroupHeader(rec.Args) == ""
 	sizesByRank, excessBytes := make([][]uint32, priorities.Ranks()), -maxBytes
 	visit := func(seq uint64, r segment.Record) {
-		if q != nil && q.dispatcher.IsHeld(mq.Seq(seq)) {
+		if q != nil && q.dispatcher.IsHeld(mq.Seq(seq)) || queue.ScheduledTime(r.ExpiryMs) != 0 {
 			return
 		}
 		rank, size := priorities.Rank(r.Flags, r.Priority), recordBodySize(&r)

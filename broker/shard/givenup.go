@@ -44,6 +44,10 @@ func (kp *keeping) trashingOfExit(q *leaderQueue, seq mq.Seq, why address.Reason
 // includes one that expires before its stored time, because a longer TTL may have been taken for a wrong clock.
 func (kp *keeping) mayHaveFormerTTL(q *leaderQueue, seq mq.Seq) bool {
 	untilMs := kp.formerTTLUntilMs(q)
+	if _, isPagedOut := kp.bodies.PagedOutSize(uint64(q.id), uint64(seq)); isPagedOut && untilMs == 0 {
+		return false // a load would be wasted, because only a message in memory expires before its stored time
+	}
+
 	expiryMs, isKnown := kp.bodies.Expiry(uint64(q.id), uint64(seq))
 	if !isKnown {
 		return untilMs > 0

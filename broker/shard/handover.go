@@ -86,6 +86,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		} else if x.Cycle != "" {
 			hs.noteCycle(messageKey{x.Source, x.Seq}, x.Cycle)
 		}
+	case x.IsDueInQueue():
 	case x.Why == address.DelayOver:
 		hs.stats.DeadLettered++
 	default:

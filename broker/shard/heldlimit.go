@@ -52,7 +52,7 @@ func (hl *heldLimits) update(q *leaderQueue, st *queue.Queue) {
 	hl.chargeDelivered(q)
 	limit := hl.currentLimit()
 	q.dispatcher.LimitHeld(limit)
-	if st.Count() <= uint64(limit) || q.dispatcher.Consumers() == 0 || q.held.retryPending {
+	if q.count(st) <= uint64(limit) || q.dispatcher.Consumers() == 0 || q.held.retryPending {
 		return
 	}
 	q.held.retryPending = true

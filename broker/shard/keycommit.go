@@ -27,7 +27,7 @@ func inheritCommits(state *queue.State, source mq.QueueID) keyCommits {
 	return k
 }
 
-func (k *keyCommits) stopLookAhead() bool { return len(k.unexamined) > 0 }
+func (k *keyCommits) stopExamination() bool { return len(k.unexamined) > 0 }
 
 // applyCommitted holds the keys of a transaction, if its source is keyed.
 func (ko *keyOrders) applyCommitted(c *queue.Committed) {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"math"
 	"strconv"
 	"time"
 
@@ -14,29 +15,21 @@ import (
 	"warren/storage/segment"
 )
 
-// A queue with x-group-header delivers a message only when the log shows that no earlier message with its key
-// can be delivered again: each is removed, rejected or a dead letter. An acknowledgement that is not committed
+// A queue with x-group-header delivers a message only when the log shows that few enough earlier messages with its key
+// can be delivered again: the others are removed, rejected or dead letters. An acknowledgement that is not committed
 // is not enough, because a new leader could then redeliver that message after its successor.
 //
-// Every message that a client holds is therefore the oldest of its key in the replicated state. A new leader
-// holds back the later ones without knowing the holder, so the order does not depend on the nodes' resumes.
+// Every message that a client holds is therefore among the oldest of its key in the replicated state. A new leader
+// holds back the later ones without knowing the holders, so the order does not depend on the nodes' resumes.
 
 const (
-	// LookAheadMessages is how many keyed messages of a queue its leader tracks, if the memory budget allows.
-	// Later messages are not delivered until some of these are gone.
-	LookAheadMessages = 50_000
-	// lookAheadMin is how many it may track even if the budget is used up.
-	lookAheadMin = 100
-	// lookAheadBytes bounds the size of the tracked messages that wait, each of which may have been read from
-	// disk only for its key.
-	lookAheadBytes = 256 << 20
-	// lookAheadSliceBytes bounds the headers in a slice: the messages that are examined in one hold of the shard's
-	// lock. As for expiry, WithdrawnMax bounds their number.
-	lookAheadSliceBytes = 1 << 20
-	// lookAheadRetry is how often a queue whose look-ahead is full checks whether the budget allows more.
-	lookAheadRetry = time.Second
-	// lookAheadStallTime is how long a full look-ahead may keep consumers idle before it is reported.
-	lookAheadStallTime = 10 * time.Second
+	// keyBytesMin is the memory that the keys of a queue may take even if the budget is used up. The messages behind those
+	// that fit are not examined until some are gone.
+	keyBytesMin = 16 << 10
+	// fullRetry is how often a queue whose index is full checks whether the budget allows more.
+	fullRetry = time.Second
+	// fullStallTime is how long a full index may keep consumers idle before it is reported.
+	fullStallTime = 10 * time.Second
 	// keyTextMax is the length at which a reported key is cut.
 	keyTextMax = 100
 )
@@ -46,27 +39,40 @@ type keyOrders struct {
 	featureBase
 	queues  map[mq.QueueID]*leaderQueue // the keyed queues
 	scratch []byte                      // the text of a key that is not a string
-
-	// All queues share the current slice, so its size does not grow with their number.
-	sliceMessages, sliceBytes int
-	awaitingSlice             []*leaderQueue // in the order of their turns
-	sliceScheduled            bool
 }
 
 // queueKeys is the state of a keyed queue.
 type queueKeys struct {
 	chargedBytes int64 // reserved from the budget
 	retryPending bool
-	awaitsSlice  bool
-	awaitsDisk   bool
 	commits      keyCommits
 
+	lastRead      mq.Seq // see readsInOrder
+	nReadsInOrder int
+
 	// The remaining fields belong to appendStalls.
-	fullSince   time.Time // zero unless the look-ahead was full at the last observation
+	fullSince   time.Time // zero unless the index was full at the last observation
 	oldestHead  mq.Seq    // the oldest message for which others wait
 	oldestSince time.Time
 	fetchedSeq  mq.Seq // the message on disk whose key is fetchedKey
 	fetchedKey  string
+}
+
+// readsInOrder takes the next message to deliver, and reports whether the latest ones have followed each other closely. It is
+// then cheaper to read whole chunks from disk.
+func (k *queueKeys) readsInOrder(seq mq.Seq) bool {
+	const gapMax, readsMin = 4, 32
+
+	switch {
+	case seq == k.lastRead:
+	case seq > k.lastRead && seq-k.lastRead <= gapMax:
+		k.nReadsInOrder++
+	default:
+		k.nReadsInOrder = 0
+	}
+
+	k.lastRead = seq
+	return k.nReadsInOrder >= readsMin
 }
 
 func (ko *keyOrders) stop() { ko.l.eachQueue(ko.forget) }
@@ -83,103 +89,74 @@ func (ko *keyOrders) add(q *leaderQueue) {
 	q.keys, ko.queues[q.id] = &queueKeys{commits: inheritCommits(ko.state, q.id)}, q
 }
 
-// charge sets the number of a queue's tracked messages in the budget.
-func (ko *keyOrders) charge(q *leaderQueue, messages int) {
-	ko.budget.Account(budget.MessageKeys).Adjust(&q.keys.chargedBytes, int64(messages)*keyorder.EntryBytes)
+// charge sets the memory of a queue's keys in the budget.
+func (ko *keyOrders) charge(q *leaderQueue, bytes int64) {
+	ko.budget.Account(budget.MessageKeys).Adjust(&q.keys.chargedBytes, bytes)
 }
 
-// isFull reports whether a queue may track no more messages. A queue takes at most half of the budget that
-// other queues leave, so one blocked queue does not limit the others to lookAheadMin.
+// isFull reports whether a queue may track no more messages.
 func (ko *keyOrders) isFull(q *leaderQueue) bool {
-	w := q.dispatcher.Window()
-	if _, bytes := w.Waiting(); bytes >= lookAheadBytes || w.Len() >= tuning.Lower(ko.limits.LookAheadMessages, LookAheadMessages) {
+	index := q.dispatcher.KeyIndex()
+	if index.Len() >= tuning.Lower(ko.limits.LookAheadKeys, math.MaxInt) {
 		return true
 	}
-	account := ko.budget.Account(budget.MessageKeys)
-	return w.Len() >= lookAheadMin && int64(w.Len())*keyorder.EntryBytes >= (account.Limit()-account.Used())/2+q.keys.chargedBytes/2
+	return index.Bytes() >= keyBytesMin && !ko.mayIndexGrow(index.Bytes(), q.keys.chargedBytes)
 }
 
-// lookAhead examines messages until one can be delivered. It stops early if the look-ahead is full, the slice
-// has ended or the next message is on disk; the queue is dispatched again when that changes. The first message
-// does not count for the slice, so a queue whose next message is deliverable never waits for other queues.
-func (ko *keyOrders) lookAhead(q *leaderQueue, st *queue.Queue) {
-	for first := true; ; first = false {
-		if _, found := q.dispatcher.Upcoming(st); found {
-			return
-		}
+// examine reads the keys of a queue's new messages. If it stops early, the queue is dispatched again.
+func (ko *keyOrders) examine(q *leaderQueue, st *queue.Queue) {
+	next := func() (mq.Seq, bool) {
 		seq, ok := q.dispatcher.FirstUnexamined(st)
-		if !ok || q.keys.commits.stopLookAhead() {
-			return
+		for ok && ko.hasReleasedKey(st, seq) {
+			q.dispatcher.SkipExamined(seq)
+			seq, ok = q.dispatcher.FirstUnexamined(st)
 		}
-		if !first {
-			if ko.sliceEnded() {
-				ko.awaitSlice(q)
-				return
-			}
-			ko.sliceMessages++
-		}
-		if h, ok := st.Handover(seq); ok && ko.isFinal(h) {
-			q.dispatcher.AddUnkeyed(seq) // it is withdrawn
-			continue
-		}
-		if ko.isFull(q) {
+
+		if ok && ko.isFull(q) {
 			ko.retryLater(q)
-			return
+			return 0, false
 		}
-		if !ko.bodies.ResidentOrExamine(uint64(q.id), uint64(seq)) {
-			q.keys.awaitsDisk = true
-			return
-		}
-		if q.keys.awaitsDisk { // a load begins a slice, because its messages may be evicted before the next one
-			q.keys.awaitsDisk, ko.sliceMessages, ko.sliceBytes = false, 0, 0
-		}
-		c := mustExist(ko.bodies.Peek(uint64(q.id), uint64(seq))).Body
-		if !first {
-			ko.sliceBytes += len(mq.Content(c).Head())
-		}
-		if key, ok := format.GroupKey(c, q.rules.GroupHeader, &ko.scratch); ok {
-			q.dispatcher.AddKeyed(seq, keyorder.KeyOf(key), len(c))
-		} else {
-			q.dispatcher.AddUnkeyed(seq)
-		}
+		return seq, ok && !q.keys.commits.stopExamination()
 	}
+
+	ko.l.examiner.examine(q, next, func(seq mq.Seq, r segment.Record) {
+		switch key, hasKey := format.GroupKey(r.Body, q.rules.GroupHeader, &ko.scratch); {
+		case queue.ScheduledTime(r.ExpiryMs) != 0:
+			q.dispatcher.SkipExamined(seq)
+		case hasKey:
+			q.dispatcher.AddKeyed(seq, keyorder.KeyOf(key))
+		default:
+			q.dispatcher.AddKeyed(seq, keyorder.NoKey)
+		}
+	})
 }
 
-func (ko *keyOrders) sliceEnded() bool {
-	return ko.sliceMessages >= ko.withdrawnMax() || ko.sliceBytes >= lookAheadSliceBytes
+// keyHolding lists the messages of a queue that hold their keys.
+type keyHolding struct {
+	ko *keyOrders
+	id mq.QueueID
 }
 
-// awaitSlice gives a queue a turn in a later slice; see leader.scheduleSlice.
-func (ko *keyOrders) awaitSlice(q *leaderQueue) {
-	if !q.keys.awaitsSlice {
-		q.keys.awaitsSlice, ko.awaitingSlice = true, append(ko.awaitingSlice, q)
+func (h keyHolding) Next(from mq.Seq) (mq.Seq, bool) {
+	st := h.ko.state.Queue(h.id)
+	if st == nil {
+		return 0, false
 	}
+
+	// One message is checked at a time, so that a long list of dead letters is not visited again for each key.
+	seq, ok := st.Next(from)
+	if ok && seq == from && h.ko.hasReleasedKey(st, seq) {
+		return from + 1, true
+	}
+	return seq, ok
 }
 
-// scheduleSlice follows the dispatch of a keyed queue. It sets a timer if a queue waits for the next slice.
-func (l *leader) scheduleSlice() {
-	ko := l.keyOrders
-	if len(ko.awaitingSlice) > 0 && !ko.sliceScheduled {
-		ko.sliceScheduled = true
-		l.after(0, l.runSlice)
+func (ko *keyOrders) hasReleasedKey(st *queue.Queue, seq mq.Seq) bool {
+	if !st.HasHandovers() {
+		return false
 	}
-}
-
-// runSlice begins a slice, and dispatches the waiting queues in turn until it ends.
-func (l *leader) runSlice() {
-	ko := l.keyOrders
-	ko.sliceMessages, ko.sliceBytes = 0, 0
-	for len(ko.awaitingSlice) > 0 && !ko.sliceEnded() {
-		q := ko.awaitingSlice[0]
-		ko.awaitingSlice[0], ko.awaitingSlice = nil, ko.awaitingSlice[1:]
-		q.keys.awaitsSlice = false
-		if l.stillServes(q) {
-			l.markDirty(q)
-			l.dispatch()
-		}
-	}
-	ko.sliceScheduled = false
-	l.scheduleSlice()
+	h, isLeaving := st.Handover(seq)
+	return isLeaving && ko.isFinal(h)
 }
 
 func (ko *keyOrders) retryLater(q *leaderQueue) {
@@ -187,7 +164,7 @@ func (ko *keyOrders) retryLater(q *leaderQueue) {
 		return
 	}
 	q.keys.retryPending = true
-	ko.l.after(lookAheadRetry, func() {
+	ko.l.after(fullRetry, func() {
 		if q.keys.retryPending = false; ko.l.stillServes(q) {
 			ko.l.markDirty(q)
 		}
@@ -223,7 +200,7 @@ func (ko *keyOrders) isBlocked(q *leaderQueue, st *queue.Queue) bool {
 		return false
 	}
 	_, more := q.dispatcher.FirstUnexamined(st)
-	return !more || ko.isFull(q) || q.keys.commits.stopLookAhead()
+	return !more || ko.isFull(q) || q.keys.commits.stopExamination()
 }
 
 // holdsBack reports whether a queue is keyed, and the removal of a message may make another deliverable. Such
@@ -233,21 +210,20 @@ func (ko *keyOrders) holdsBack(id mq.QueueID) bool {
 	if q == nil {
 		return false
 	}
-	waiting, _ := q.dispatcher.Window().Waiting()
-	return waiting > 0 || ko.isFull(q)
+	return q.dispatcher.KeyIndex().HoldsBack() || ko.isFull(q)
 }
 
 // appendStalls reports a key for each queue whose consumers have credit and get nothing: the key that fills
-// most of a full look-ahead, or else one whose oldest message does not leave.
+// most of a full index, or else one whose oldest message does not leave.
 func (ko *keyOrders) appendStalls(all []Stall) []Stall {
 	now := time.Now()
 	for id, q := range ko.queues {
 		k, st := q.keys, ko.state.Queue(id)
-		if st == nil || !q.dispatcher.CanDeliver() || !ko.isBlocked(q, st) || k.commits.stopLookAhead() {
+		if st == nil || !q.dispatcher.CanDeliver() || !ko.isBlocked(q, st) || k.commits.stopExamination() {
 			k.fullSince = time.Time{}
 			continue
 		}
-		oldest, largest := q.dispatcher.Window().Blockers()
+		oldest, largest := q.dispatcher.KeyIndex().Blockers()
 		if oldest.Head != k.oldestHead {
 			k.oldestHead, k.oldestSince = oldest.Head, now
 		}
@@ -260,7 +236,7 @@ func (ko *keyOrders) appendStalls(all []Stall) []Stall {
 		switch {
 		case oldest.Head == 0:
 			continue
-		case !k.fullSince.IsZero() && now.Sub(k.fullSince) >= lookAheadStallTime:
+		case !k.fullSince.IsZero() && now.Sub(k.fullSince) >= fullStallTime:
 			x.Kind, x.Key, x.Messages, x.For = LookAheadFull, ko.keyText(q, largest.Head), largest.Waiting, now.Sub(k.fullSince)
 			x.Head = largest.Head
 		case now.Sub(k.oldestSince).Milliseconds() >= q.heldStallMs():

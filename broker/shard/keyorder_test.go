@@ -4,32 +4,28 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/dispatch"
 	"warren/internal/simtime"
 	"warren/mq/queuearg"
 )
 
-func TestLookAheadProceedsInSlices(t *testing.T) {
+func TestKeysAreExaminedInSlices(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const queues, slice = 3, WithdrawnMax
 		const messagesPerQueue = 2 * slice
 		log, ids := newFilledLeader(t, queues, messagesPerQueue, 0, args(queuearg.GroupHeader, "key"))
 		examined := func(l *leader) (n int) {
 			for _, id := range ids {
-				n += l.findQueue(id).dispatcher.Window().Len()
+				next, ok := l.findQueue(id).dispatcher.FirstUnexamined(l.state.Queue(id))
+				if !ok {
+					next = messagesPerQueue + 1
+				}
+				n += int(next) - 1
 			}
 			return n
 		}
 		log.shard.withLeader(func(l *leader) {
 			for _, id := range ids {
-				q, st := l.findQueue(id), l.state.Queue(id)
-				l.keyOrders.lookAhead(q, st)
-				holder := dispatch.Key{Incarnation: 1, Consumer: 1}
-				q.dispatcher.Take(st, 1, holder, false) // the others wait for this message
-				if err := q.dispatcher.Attach(dispatch.Consumer{Key: holder}); err != nil {
-					t.Fatal(err)
-				}
-				l.markDirty(q)
+				l.markDirty(l.findQueue(id))
 			}
 			l.dispatch()
 			if n := examined(l); n < slice || n > slice+2*queues {

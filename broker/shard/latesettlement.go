@@ -47,7 +47,7 @@ func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, r peer.Response
 // settleLate applies k's verdict on a delivery that has timed out, or keeps it for the message's next timeout.
 func (ts *timeouts) settleLate(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdict mq.Verdict) {
 	st := ts.state.Queue(q.id)
-	hasEffect := verdict.Removes() || verdict == mq.Fail && q.countsAttempts()
+	hasEffect := verdict.Removes() || verdict == mq.Fail && q.countsAttempts() && !q.rules.TimeoutFails
 	if st == nil || !st.Live(seq) || !hasEffect {
 		return
 	}

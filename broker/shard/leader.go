@@ -59,6 +59,7 @@ type leader struct {
 	sizes      *sizes
 	heldLimits *heldLimits
 	queueTTL   *queueTTL
+	examiner   *examiner
 	keyOrders  *keyOrders
 	keyHolders *keyHolders
 	retries    *retries
@@ -71,6 +72,7 @@ type leader struct {
 	timeouts    *timeouts
 	settlements *settlements
 	expiries    *expiries
+	schedules   *schedules
 	moves       *moves
 	recalls     *recalls
 
@@ -81,13 +83,14 @@ type leader struct {
 	transactions *transactions
 
 	// Deliveries and requests.
-	consumers      *consumers
-	deliveries     *deliveries
-	grants         *grants
-	demands        *demands
-	compacted      *compactedQueues
-	internalQueues *internalQueues
-	waiters        *waiters
+	consumers        *consumers
+	deliveries       *deliveries
+	grants           *grants
+	demands          *demands
+	compacted        *compactedQueues
+	internalQueues   *internalQueues
+	scheduleRequests *scheduleRequests
+	waiters          *waiters
 
 	// Events that end consumers or queues. From here on, a feature may drop a leaderQueue (forgetQueue).
 	closings      *closings
@@ -129,7 +132,7 @@ func addFeature[F feature](l *leader, f F) F {
 func newLeader(c *core, term uint64) *leader {
 	l := &leader{core: c, term: term, termStart: time.Now(), termStartMs: c.latestMs(), queues: map[mq.QueueID]*leaderQueue{}, requests: requestTable{}}
 	l.deferredBatches = map[mq.NodeID][]blockedBatch{}
-	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, imbalances: map[mq.QueueID]imbalanceRun{}})
+	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, imbalances: map[mq.QueueID]imbalanceRun{}, withTimeouts: map[mq.QueueID]bool{}})
 	l.statistics = addFeature(l, &statistics{lastSamples: map[mq.QueueID]queueSample{}, vhostDepths: map[string]Depth{}})
 	l.dependencies = addFeature(l, newDependencies())
 	l.applyPauses = addFeature(l, &applyPauses{})
@@ -145,6 +148,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.sizes = addFeature(l, &sizes{})
 	l.heldLimits = addFeature(l, &heldLimits{})
 	l.queueTTL = addFeature(l, &queueTTL{})
+	l.examiner = addFeature(l, &examiner{})
 	l.keyOrders = addFeature(l, &keyOrders{queues: map[mq.QueueID]*leaderQueue{}})
 	l.keyHolders = addFeature(l, &keyHolders{})
 	l.retries = addFeature(l, &retries{})
@@ -155,6 +159,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.timeouts = addFeature(l, &timeouts{})
 	l.settlements = addFeature(l, &settlements{earlySettlements: map[mq.QueueID][]earlySettlement{}})
 	l.expiries = addFeature(l, &expiries{})
+	l.schedules = addFeature(l, &schedules{})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.recalls = addFeature(l, &recalls{byQueue: map[mq.QueueID]*recallProgress{}})
 	l.pauses = addFeature(l, &pauses{})
@@ -168,6 +173,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.demands = addFeature(l, &demands{})
 	l.compacted = addFeature(l, &compactedQueues{})
 	l.internalQueues = addFeature(l, &internalQueues{})
+	l.scheduleRequests = addFeature(l, &scheduleRequests{})
 	l.waiters = addFeature(l, &waiters{})
 	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}, trashed: newTrashedQueues()})
 	l.deletions = addFeature(l, &deletions{})

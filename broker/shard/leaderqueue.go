@@ -4,6 +4,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -33,6 +34,7 @@ type leaderQueue struct {
 	sizes            *bodySizes        // sizes; nil without a limit in bytes
 	held             queueHeld         // heldLimits
 	idleTimer        idleTimer         // queueTTL
+	examination      queueExamination  // examiner
 	keys             *queueKeys        // keyOrders; nil unless the queue is ordered by key
 	retries          *delayedRetries   // retries; nil until a message is delayed
 	keeping          queueKeeping      // keeping
@@ -41,15 +43,20 @@ type leaderQueue struct {
 	deliveryCounts   deliveryCounts    // returns
 	timeout          queueTimeout      // timeouts
 	expiry           queueExpiry       // expiries
+	schedule         *queueSchedule    // schedules; nil while no message is scheduled
 	length           queueLength       // lengthLimits
 	recordIndex      uint64            // pauses: rec is at least as new as this metadata index
 	refusedConsumers []refusedConsumer // consumers
 	use              queueUse          // consumers
 	turns            windowTurns       // deliveries
 	watches          []*demandWatch    // demands
-	delays           *delaySchedule    // internalQueues; nil until the first dispatch
 	waiters          []*waiter         // waiters, in the order of arrival
 	closing          *deletion         // closings; set while the closing is proposed, which pauses dispatch
+}
+
+// count returns the number of messages that are not scheduled.
+func (q *leaderQueue) count(st *queue.Queue) uint64 {
+	return st.Count() - min(st.Count(), uint64(q.dispatcher.Scheduled()))
 }
 
 // findQueue returns a queue, creating its leaderQueue if necessary. It returns nil if the queue is
@@ -89,6 +96,10 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	l.queues[rec.ID] = q
 	if st != nil && st.HasHandovers() {
 		l.withdrawInherited(q, st)
+	}
+	if st != nil && st.Count() > 0 && !l.passive {
+		l.schedules.inherit(q)
+		l.expiries.findEarly(q)
 	}
 	if l.arrivals.arrivedAt(q) != 0 {
 		l.arrivals.awaitReports(q, l.homes.resumedNodes)
@@ -140,7 +151,7 @@ func (l *leader) activateQueues() {
 	}
 }
 
-// activateQueue marks a queue for dispatch if it has an expiring head, a limit, delivery counts or handovers.
+// activateQueue marks a queue for dispatch if it has messages that expire or are scheduled, a limit, delivery counts or handovers.
 func (l *leader) activateQueue(rec *meta.Queue) {
 	st := l.state.Queue(rec.ID)
 	if st == nil || l.queues[rec.ID] != nil {
@@ -150,14 +161,12 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 		l.markDirty(l.ensureQueue(rec))
 		return
 	}
-	seq, ok := st.Next(1)
-	if !ok {
+	if st.Count() == 0 {
 		return
 	}
-	expiryMs, expiryKnown := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
-	// A priority queue has one head per priority, not only the lowest seq.
-	hasSeveralHeads := l.prioritizedQueues[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0 || l.hasUndone(rec.ID)
-	if !expiryKnown || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
+
+	hasRules := l.bodies.MayExpire(uint64(rec.ID)) || arguments.RulesOf(rec).DropsHead() || rec.Role != meta.ClientQueue
+	if hasRules || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
 		l.markDirty(l.ensureQueue(rec))
 	}
 }

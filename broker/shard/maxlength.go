@@ -44,7 +44,7 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 		return e
 	}
 	if q.rules.MaxLength >= 0 {
-		e.messages = int64(st.Count()) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
+		e.messages = int64(q.count(st)) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
 	}
 	if w := q.sizes; w != nil && w.complete && w.totalBytes > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
@@ -226,7 +226,7 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	}
 	ready := q.length.admitted.messages - int64(q.dispatcher.Unacked())
 	if st := ll.state.Queue(q.id); st != nil {
-		ready += int64(st.Count())
+		ready += int64(q.count(st))
 	}
 	nDelayed := int64(q.dispatcher.Deferred()) // delayed messages count against the limit, and no consumer can take them
 	ready -= nDelayed

@@ -227,6 +227,10 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 		l.markDirty(q)
 		return
 	}
+	if q != nil && m.ExpiryMs != 0 && q.addIfScheduled(m.Seq, m.ExpiryMs) && q.rec.Role == meta.ClientQueue {
+		l.markDirty(q)
+		return // it counts when it is due
+	}
 	l.stats.Enqueued++
 	if c, ok := mq.ParseContent(m.Content); ok && format.IsAMQP10(c) {
 		l.stats.EnqueuedAMQP10++
@@ -240,15 +244,13 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 		q.expiry.mayExpire = true
 		l.expiries.startTTL(q, m, commit)
 	}
+	l.expiries.noteArrival(q, m.Seq, m.ExpiryMs)
 	if m.Flags&queue.Undone != 0 {
 		q.undone.note()
 	}
 	if q.ranking.Ranks() > 1 {
 		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))
 		l.deliveries.noteRankedArrival(q)
-	}
-	if q.delays != nil {
-		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})
 	}
 	if m.Buried {
 		l.exits.withdrawRefused(q, m.Seq)
@@ -294,6 +296,7 @@ func (l *leader) dispatch() {
 	l.dirtyQueues = l.dirtyQueues[:0]
 	l.deliveries.flushAll()
 	l.expiries.arm()
+	l.scheduleSlice()
 	// Waiters come last, so that consumers get a message before a later request sees it.
 	for _, q := range withWaiters {
 		for w := l.waiters.takeReady(q); w != nil; w = l.waiters.takeReady(q) {
@@ -334,6 +337,13 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 		l.policies.commitExits(q)
 		return // dispatched again when the View has caught up
 	}
+	if q.schedule != nil {
+		l.schedules.advance(q, st)
+	}
+	if q.awaitsSchedule() {
+		l.policies.commitExits(q)
+		return // dispatched again when the scan ends
+	}
 	if q.ranking != q.wantedRanking() {
 		l.rerank(q, st)
 	}
@@ -353,7 +363,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 		l.returns.checkDeliveryLimit(q, st)
 	}
 	if q.retries != nil {
-		l.expiries.watchRetry(q, l.retries.releaseDue(q, st))
+		l.expiries.watch(q, retryTime, l.retries.releaseDue(q, st))
 	}
 	now, limit := l.nowMs(), q.marks.limit(st)
 	q.dispatcher.LimitRanks(limit)
@@ -364,6 +374,9 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	holdersKnown := l.keyHolders.areKnown(q)
 	if q.awaitsExamination() && holdersKnown {
 		l.keyOrders.examineUndoneFirst(q)
+	}
+	if q.keys != nil && !q.awaitsExamination() {
+		l.keyOrders.examine(q, st)
 	}
 
 	// Deliver.
@@ -392,10 +405,9 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	q.dispatcher.Trim(st)
 	l.heldLimits.chargeDelivered(q)
 	if q.keys != nil {
-		l.keyOrders.charge(q, q.dispatcher.Window().Len())
-		l.scheduleSlice()
+		l.keyOrders.charge(q, q.dispatcher.KeyIndex().Bytes())
 	}
-	q.dispatcher.UpdateUtilisation(now, st.Count())
+	q.dispatcher.UpdateUtilisation(now, q.count(st))
 	l.highWaters.adjust(q, st, limit, now)
 	l.policies.commitExits(q)
 	if q.keeping.watchesPolicy() && l.lengths.complies(q, st) {
@@ -410,7 +422,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	}
 }
 
-// removeHeads withdraws expired heads and messages over the length limit, and watches the remaining heads.
+// removeHeads withdraws the messages that have expired or exceed the length limit, and watches the others.
 // It runs after the deliveries.
 func (l *leader) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	excess := l.lengths.excessOf(q, st)
@@ -419,18 +431,20 @@ func (l *leader) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages. One that a pause or the rate holds back is like one without credit.
-	deliverable := q.allowance() > 0 && (q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())) && !l.keyOrders.isBlocked(q, st)
+	deliverable := q.allowance() > 0 && (q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(q.count(st))) && !l.keyOrders.isBlocked(q, st)
 	if !deliverable {
 		q.expiry.passedSeq = st.Last()
 	}
 	soonestMs := l.expiries.expireHeads(q, st, nowMs, deliverable, &excess)
+	earlyMs := l.expiries.expireEarly(q, st, nowMs, deliverable, &excess)
 	for excess.isPositive() && !deliverable && l.lengths.dropHead(q, st, &excess) {
 		soonestMs = l.expiries.expireHeads(q, st, nowMs, deliverable, &excess)
 	}
 	if q.expiry.clock.isStopped() {
-		soonestMs = 0
+		soonestMs, earlyMs = 0, 0
 	}
-	l.expiries.watchHead(q, soonestMs)
+	l.expiries.watch(q, headTime, soonestMs)
+	l.expiries.watch(q, earlyTime, earlyMs)
 }
 
 // Step 4: settle.
@@ -467,7 +481,9 @@ func (l *leader) applySettled(id mq.QueueID, first, last mq.Seq) {
 	if q != nil {
 		q.dispatcher.Settled(first, last)
 		q.forgetReturns(first, last)
-		l.internalQueues.applySettled(q, first, last)
+		if q.schedule != nil {
+			l.scheduleRequests.applySettled(q, first, last)
+		}
 		l.markDirty(q)
 	}
 	l.moves.applySettled(id, first, last)

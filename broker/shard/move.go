@@ -84,7 +84,7 @@ func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawn
 		case st == nil || !st.Live(seq):
 			job.setOutcomeAt(i, peer.MessageGone)
 			continue
-		case q.dispatcher.IsHeld(seq) && !alreadyMoving:
+		case q.dispatcher.IsHeld(seq) && !alreadyMoving, q.dispatcher.IsScheduled(seq):
 			job.setOutcomeAt(i, peer.MessageHeld)
 			continue
 		case alreadyMoving && x.Waits():

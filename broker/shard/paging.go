@@ -116,7 +116,7 @@ func (s *Replica) Close() {
 // isHeadInMemory reports whether the next message is in memory, or there is none.
 func (c *core) isHeadInMemory(q *leaderQueue, st *queue.Queue) bool {
 	seq, ok := q.dispatcher.Upcoming(st)
-	if ok && q.keys != nil {
+	if ok && q.keys != nil && !q.keys.readsInOrder(seq) {
 		return c.bodies.ResidentOrFetch(uint64(q.id), uint64(seq))
 	}
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))

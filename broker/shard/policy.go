@@ -29,6 +29,9 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	old, oldRecord := q.rules, q.rec
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
 	q.dispatcher.SetSingleActive(arguments.SingleActive(rec))
+	if q.keys != nil {
+		q.dispatcher.SetConcurrency(q.rules.GroupConcurrency)
+	}
 	if declaresLowerDeliveryLimit(oldRecord, rec) {
 		q.checksDeliveryLimit = true
 	}

@@ -17,14 +17,15 @@ import (
 // QueueStats holds a node's statistics of one queue.
 type QueueStats struct {
 	ID             mq.QueueID
-	IsLeader       bool // this node leads the queue; the next three fields are valid only then
+	IsLeader       bool // this node leads the queue; the next four fields are valid only then
 	Ready, Unacked uint64
+	Scheduled      uint64
 	Consumers      uint32
 	Messages       mq.MessageStats // counts only what happened while this node led the queue
 	Before         Sample          // the last sample of ChangedQueues, or the state when the term began
 	RemovalsKnown  bool            // Removed and StoredCount are valid; see statistics.addRemovals
 	Removed        mq.Removals     // replicated, so it includes removals under other leaders
-	StoredCount    uint64          // Ready, Unacked, and the messages whose removal is not committed yet
+	StoredCount    uint64          // Ready, Unacked, Scheduled, and the messages whose removal is not committed yet
 
 	// The remaining fields are valid only if IsLeader is set. ChangedQueues omits them.
 	Bytes         QueueBytes
@@ -293,16 +294,19 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 	st, last := sc.l.queueCounts(id), sc.lastSamples[id]
 	x := QueueStats{
-		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
+		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Scheduled: st.Scheduled, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
 		Since: time.UnixMilli(sc.l.termStartMs), ChangedMs: last.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}
+	q := sc.l.queues[id]
 	if st.Ready+st.Unacked > 0 {
 		seq, _ := sc.state.Queue(id).Next(1)
+		if st.Scheduled > 0 {
+			seq, _ = q.dispatcher.FirstUnscheduled(sc.state.Queue(id))
+		}
 		enqueuedMs, exact := sc.enqueueTimes.At(id, seq)
 		x.Head, x.Oldest = sc.headOf(id, seq), Oldest{max(0, nowMs-enqueuedMs), exact}
 	}
-	q := sc.l.queues[id]
 	if q == nil {
 		x.Messages = sc.savedCounters.byID[id].stats
 		x.Before = Sample{last.Depth, x.Messages}

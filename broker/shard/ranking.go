@@ -13,7 +13,7 @@ import (
 func (l *leader) newDispatcher(q *leaderQueue) *dispatch.Queue {
 	if q.rules.GroupHeader != "" {
 		l.keyOrders.add(q)
-		return dispatch.NewKeyed()
+		return dispatch.NewKeyed(keyHolding{l.keyOrders, q.id}, q.rules.GroupConcurrency)
 	}
 	if q.ranking.Ranks() == 1 {
 		return dispatch.New(arguments.SingleActive(q.rec))

@@ -63,19 +63,21 @@ func (l *leader) addHandlers() {
 
 	t.Add(compacted.CallRead, l.ofQueue(conditions{role: meta.RoleCompacted, isRead: true}, l.compacted.serveRead))
 	t.Add(peer.CallKeyArrival, l.ofQueue(conditions{role: meta.RoleCompacted}, l.compacted.serveArrival))
-	t.Add(peer.CallDelayed, l.ofQueue(conditions{role: meta.RoleDelayed}, l.internalQueues.listDelayed))
-	t.Add(peer.CallNextDue, l.ofQueue(conditions{role: meta.RoleDelayed}, l.internalQueues.listNextDue))
-	t.Add(peer.CallSendDelayed, l.ofQueue(conditions{role: meta.RoleDelayed}, l.internalQueues.sendDelayed))
-	t.Add(peer.CallCancelDelayed, l.ofQueue(conditions{role: meta.RoleDelayed}, l.internalQueues.cancelDelayed))
+	t.Add(peer.CallDelayed, l.ofQueue(conditions{role: meta.RoleDelayed}, l.scheduleRequests.listInOrder))
+	t.Add(peer.CallNextDue, l.ofQueue(conditions{role: meta.RoleDelayed}, l.scheduleRequests.listNextDue))
+	t.Add(peer.CallScheduled, l.ofQueue(conditions{needsSchedule: true, isUpToDate: true}, l.scheduleRequests.listScheduled))
+	t.Add(peer.CallSendDelayed, l.ofQueue(conditions{needsSchedule: true, isUpToDate: true}, l.scheduleRequests.send))
+	t.Add(peer.CallCancelDelayed, l.ofQueue(conditions{needsSchedule: true, isUpToDate: true}, l.scheduleRequests.cancel))
 	t.Add(peer.CallRecent, l.ofQueue(conditions{role: meta.RoleRecentHistory}, l.internalQueues.listRecent))
 }
 
 // conditions must hold before a request is served.
 type conditions struct {
-	awaits     *waiter   // the work on the queue that the request must not overtake; may be nil
-	isRead     bool      // it changes nothing, so the leader of a passive group serves it too
-	role       meta.Role // of the queue
-	isUpToDate bool      // see leader.isUpToDate
+	awaits        *waiter   // the work on the queue that the request must not overtake; may be nil
+	isRead        bool      // it changes nothing, so the leader of a passive group serves it too
+	role          meta.Role // of the queue
+	needsSchedule bool      // any queue that can have scheduled messages will do, whatever its role
+	isUpToDate    bool      // see leader.isUpToDate
 }
 
 // ofGroup returns the handler of a request that needs no queue.
@@ -118,7 +120,7 @@ func (l *leader) admitQueue(a peer.Request, c conditions) *meta.Queue {
 		a.TryAgain() // the requester looks up the queue's group again
 	case rec.Role != meta.ClientQueue && !l.log.Lease():
 		a.TryAgain() // another leader may have committed later entries
-	case rec.Role != c.role:
+	case c.needsSchedule && !rec.MayHaveScheduled(), !c.needsSchedule && rec.Role != c.role:
 		a.Fail(peer.ErrFrame)
 	case c.isUpToDate && !l.isUpToDate():
 		a.TryAgain()

@@ -1,9 +1,6 @@
 package shard
 
 import (
-	"container/heap"
-	"slices"
-
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -13,26 +10,25 @@ import (
 // survives a failover. A delayed message has no holder, and a purge removes it. It returns to its place
 // when the delay is over, and cannot expire earlier.
 
-const (
-	// retryHeapSlack is how many stale items the heap may have before they can cause a compaction.
-	retryHeapSlack = 64
-)
-
 // retries delays the messages that consumers return.
 type retries struct{ featureBase }
 
-// delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
+// delayedRetries are a queue's delayed messages by due time.
 type delayedRetries struct {
-	dueHeap        delayHeap
-	inheritPending bool // the messages that an earlier leader delayed are not in dueHeap yet
+	due            timetable
+	inheritPending bool // the messages that an earlier leader delayed are not in due yet
 }
 
 func (q *leaderQueue) delayRetry(seq mq.Seq, dueMs int64) {
+	if q.dispatcher.IsScheduled(seq) { // the time is that of its next occurrence
+		return
+	}
+
 	if q.retries == nil {
 		q.retries = &delayedRetries{}
 	}
 	q.dispatcher.Defer(seq)
-	heap.Push(&q.retries.dueHeap, delayedMessage{dueMs, seq})
+	q.retries.due.add(seq, dueMs)
 }
 
 // applyRestored handles a message that was restored from a backup. Later leaders find its delivery history in
@@ -71,40 +67,25 @@ func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) (nextMs int64) {
 			}
 		})
 	}
-	w.compact(q, st, retryHeapSlack)
-	for n := 0; n < returnsBatchMax && len(w.dueHeap) > 0; n++ { // if more are due, the timer fires again at once
-		next := w.dueHeap[0]
-		stale := next.isStale(q, st)
-		if !stale && next.dueMs > nowMs {
-			break
-		}
-		heap.Pop(&w.dueHeap)
-		if !stale {
+
+	isStale := q.isStaleRetry(st)
+	w.due.compact(q.dispatcher.Deferred(), isStale)
+	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // if more are due, the timer fires again at once
+		switch next := w.due[0]; {
+		case isStale(next):
+		case next.atMs > nowMs:
+			return next.atMs
+		default:
 			q.dispatcher.Restore(next.seq)
 		}
+		w.due.removeFirst()
 	}
-	if len(w.dueHeap) == 0 {
-		w.dueHeap = nil
-		return 0
-	}
-	return w.dueHeap[0].dueMs
+	return w.due.firstMs()
 }
 
-// isStale reports whether a heap item is obsolete, because its message was settled or purged, or a client
-// holds it.
-func (d delayedMessage) isStale(q *leaderQueue, st *queue.Queue) bool {
-	return !q.dispatcher.IsDeferred(d.seq) || st.DueTime(d.seq) != d.dueMs
-}
-
-// compact removes stale items from the heap. If slack is positive, it does so only when the heap has more
-// than slack items and most of them are stale.
-func (w *delayedRetries) compact(q *leaderQueue, st *queue.Queue, slack int) {
-	if n, nDeferred := len(w.dueHeap), q.dispatcher.Deferred(); n == nDeferred || slack > 0 && (n <= slack || n <= 2*nDeferred) {
-		return
-	}
-	w.dueHeap = slices.DeleteFunc(w.dueHeap, func(d delayedMessage) bool { return d.isStale(q, st) })
-	w.dueHeap = slices.Clone(w.dueHeap)
-	heap.Init(&w.dueHeap)
+// isStaleRetry returns the test for an item whose message was settled or purged, or is held by a client.
+func (q *leaderQueue) isStaleRetry(st *queue.Queue) func(timedMessage) bool {
+	return func(m timedMessage) bool { return !q.dispatcher.IsDeferred(m.seq) || st.DueTime(m.seq) != m.atMs }
 }
 
 // restore makes a returned message ready, or delays it until it is due.

@@ -2,11 +2,13 @@ package shard
 
 import (
 	"math"
+	"math/rand/v2"
 	"slices"
 
 	"warren/broker/dispatch"
 	"warren/broker/route/address"
 	"warren/broker/shard/proposer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/queue"
 	"warren/internal/ordered"
 	"warren/mq"
@@ -124,7 +126,7 @@ func (rt *returns) proposeCounts(q *leaderQueue, failed bool, annotations []byte
 		if failed && r.Failed < math.MaxUint32 {
 			r.Failed++
 		}
-		delayMs := rule.DelayMs(r.Failed, failed)
+		delayMs := rule.DelayMs(arguments.Attempt{HasFailed: failed, Failures: r.Failed, Returns: r.Acquired}, rand.Float64())
 		if requestedMs > 0 { // the consumer's time overrides the queue's policy
 			delayMs = min(requestedMs-nowMs, queuearg.DurationMsMax)
 		}

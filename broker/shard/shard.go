@@ -57,7 +57,6 @@ type Replica struct {
 	ready      chan struct{}   // closed once log is set
 	folder     *segment.Folder // where bodies are paged out to; nil if they stay in memory
 	tails      *tail.Hub
-	blocked    *blocking.Table // may be nil
 	registered *atomic.Uint64
 
 	// Guarded by mu.
@@ -105,11 +104,12 @@ type core struct {
 	diskLog        peer.DiskLog       // set by Start; nil if the log is in memory
 	browseSlots    chan struct{}      // a semaphore for the browse requests that are reading messages
 
-	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
-	log    peer.GroupLog
-	state  *queue.State
-	bodies *segment.Store
-	stats  Stats
+	mu      sync.Mutex // held for one batch of entries or one frame, never over I/O
+	log     peer.GroupLog
+	state   *queue.State
+	bodies  *segment.Store
+	stats   Stats
+	blocked *blocking.Table // may be nil
 	// prioritizedQueues are the queues in which a message has had a priority. A leader need not look for
 	// priorities in the others. Each replica derives the same set from the log and from snapshots.
 	prioritizedQueues map[mq.QueueID]bool

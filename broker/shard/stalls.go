@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"time"
 
 	"warren/broker/dispatch"
@@ -31,11 +32,13 @@ const (
 	Delayed                        // due messages of a delayed exchange wait for their destination
 	Moved                          // messages that an operator moves wait for their destination
 	KeyHeld                        // messages wait for an earlier one with their key, which does not leave
-	LookAheadFull                  // waiting messages fill the look-ahead, so later messages wait whatever their key
+	LookAheadFull                  // the keys of waiting messages fill their memory, so later messages wait whatever their key
 	Committed                      // the messages of atomic transactions wait for their destination
 	Published                      // wills or QoS 2 messages of MQTT wait for their destination
 	Imbalanced                     // one consumer works through a backlog of its own, while others wait
 	Scheduled                      // consumers keep tasks until they are due, which is no fault
+	TimedOut                       // consumers have settled nothing since a delivery timed out
+	Due                            // scheduled messages are due, and wait for room in their queue
 )
 
 // Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
@@ -47,15 +50,16 @@ type Stall struct {
 	For                 time.Duration
 	Key                 string       // quoted; only for KeyHeld and LookAheadFull
 	Head                mq.Seq       // the oldest message with Key
-	Holder              dispatch.Key // the client that causes a Held, KeyHeld or Imbalanced stall, or zero
+	Holder              dispatch.Key // the client that causes a Held, KeyHeld, Imbalanced or TimedOut stall, or zero
 }
 
 // stalls finds the work of a leader that makes no progress. Its cost does not depend on the number of idle
 // queues.
 type stalls struct {
 	featureBase
-	holding    map[mq.QueueID]bool         // the queues whose last sample had unacknowledged messages
-	imbalances map[mq.QueueID]imbalanceRun // of queues in holding
+	holding      map[mq.QueueID]bool         // the queues whose last sample had unacknowledged messages
+	imbalances   map[mq.QueueID]imbalanceRun // of queues in holding
+	withTimeouts map[mq.QueueID]bool         // the queues that have had a consumer with a timeout
 }
 
 // imbalanceRun is a period during which one consumer has held many messages while others waited.
@@ -78,7 +82,7 @@ func (st *stalls) noteUnacked(id mq.QueueID, unacked uint64) {
 // because a client's idle time counts from the first call that observes it.
 func (s *Replica) Stalls() (all []Stall) {
 	s.withLeader(func(l *leader) {
-		all = l.keyOrders.appendStalls(l.stalls.appendHeld(l.stalls.handovers()))
+		all = l.keyOrders.appendStalls(l.stalls.appendTimedOut(l.stalls.appendHeld(l.stalls.handovers())))
 	})
 	return all
 }
@@ -88,7 +92,9 @@ func (st *stalls) handovers() (all []Stall) {
 		x := Stall{Kind: DeadLetters, Queue: w.Source.Source(), VHost: w.Address.VHost, Name: w.Address.Queue, Messages: w.Messages, For: w.For}
 		switch w.Address.Why {
 		case address.DelayOver:
-			x.Kind = Delayed
+			if x.Kind = Delayed; w.Address.IsDueInQueue() {
+				x.Kind = Due
+			}
 		case address.Moved, address.Undone, address.Replayed:
 			x.Kind = Moved
 		case address.Committed:
@@ -125,13 +131,34 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 	return all
 }
 
-// findOldest returns the first message of a queue, or 0.
+func (st *stalls) forget(q *leaderQueue) { delete(st.withTimeouts, q.id) }
+
+// appendTimedOut omits the queues for which all has a Held stall.
+func (st *stalls) appendTimedOut(all []Stall) []Stall {
+	termMs := 1 + time.Since(st.l.termStart).Milliseconds()
+	for id := range st.withTimeouts {
+		q := st.l.queues[id]
+		if q == nil || !q.dispatcher.HasProbation() {
+			continue
+		}
+
+		silent := q.dispatcher.ObserveTimedOut(termMs, heldStallTime.Milliseconds())
+		if silent.Holders > 0 && !slices.ContainsFunc(all, func(x Stall) bool { return x.Queue == id && x.Kind == Held }) {
+			x := q.newStall(TimedOut, silent.Messages, silent.LongestMs)
+			x.Consumers, x.Holder = silent.Holders, silent.Longest
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+// findOldest returns the first message of a queue that is not scheduled, or 0.
 func (st *stalls) findOldest(id mq.QueueID) mq.Seq {
 	stored := st.state.Queue(id)
 	if stored == nil {
 		return 0
 	}
-	oldest, _ := stored.Next(1)
+	oldest, _ := st.l.queues[id].dispatcher.FirstUnscheduled(stored)
 	return oldest
 }
 

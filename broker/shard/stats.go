@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -65,6 +66,11 @@ func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.Q
 		st.Ready = q.Count()
 	}
 	if leaderState != nil {
+		if leaderState.rec.Role == meta.ClientQueue {
+			st.Scheduled = min(uint64(leaderState.dispatcher.Scheduled()), st.Ready)
+			st.Ready -= st.Scheduled
+		}
+
 		nSettling := leaderState.dispatcher.SettlingCount() // clients have settled these
 		st.Ready -= min(uint64(nSettling), st.Ready)
 		// An expired message counts as ready until its dead letter has arrived. A client that sees an empty
@@ -157,7 +163,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	st.ExpiresAtMs = dormant.endMs(s.nowMs)
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.list(id, getRequest)), q.deleting, q.dispatcher.Withdrawn(), q.pendingReturns.bySeq.Len()
-		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.dispatcher.Deferred(), q.expiry.retryMs, q.idleTimer.endMs(s.nowMs)
+		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.dispatcher.Deferred(), q.expiry.timesMs[retryTime], q.idleTimer.endMs(s.nowMs)
 	}
 	return st
 }

@@ -105,6 +105,7 @@ func (c *ttlCheck) judge(seq uint64) trash.TTLEffect {
 
 	queueHasTTL := c.queueTTLMs >= 0
 	switch {
+	case queue.ScheduledTime(r.ExpiryMs) != 0:
 	case isExpired(r.ExpiryMs, c.nowMs, true) && (queueHasTTL || format.TTL(r.Body) >= 0):
 		return trash.TTLPassed
 	case queueHasTTL && (r.ExpiryMs == 0 || r.ExpiryMs > c.nowMs+c.queueTTLMs+ttlSlackMs):

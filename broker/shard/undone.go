@@ -7,13 +7,13 @@ import (
 )
 
 // A queue only appends, so the messages of an undo get new seqs. Their flag queue.Undone puts them before the newer
-// messages that wait: by a rank of their own, or in a keyed queue by the order of its look-ahead. Nothing else is
+// messages that wait: by a rank of their own, or in a keyed queue by the order of its examination. Nothing else is
 // replicated, so each leader finds them again by that flag.
 
 // queueUndone is what a leader knows of a queue's undone messages.
 type queueUndone struct {
 	hasHadAny bool // in this term
-	hasNew    bool // the look-ahead of a keyed queue does not know of some yet
+	hasNew    bool // the index of a keyed queue does not know of some yet
 }
 
 func (u *queueUndone) note() { *u = queueUndone{hasHadAny: true, hasNew: true} }

@@ -113,7 +113,7 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 	if w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) {
 		return true
 	}
-	if ws.isBeingRead(q, w.awaitBody) || ws.l.isPurging(q) || w.awaitKeyHolders && q.dispatcher.WithholdsInherited() {
+	if ws.isBeingRead(q, w.awaitBody) || !q.hasReadSchedule() && !ws.l.relocations.isInTransit(q.id) || ws.l.isPurging(q) || w.awaitKeyHolders && q.dispatcher.WithholdsInherited() {
 		return true
 	}
 	if !w.reachedExits {

@@ -113,7 +113,7 @@ func (s *Service) checkEmpty(ctx context.Context, v *meta.View) error {
 	}
 	queues = slices.DeleteFunc(queues, func(q *meta.Queue) bool { return q.Role != meta.ClientQueue })
 	stats := s.Survey(ctx, queues)
-	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked }
+	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked + stats[q.ID].Scheduled }
 	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
 	e := &DiscardError{Queues: len(queues)}
 	for _, q := range queues {

@@ -21,7 +21,7 @@ func (s *Service) transientLoss(ctx context.Context, v *meta.View) string {
 		}
 	}
 	stats := s.Survey(ctx, queues)
-	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked }
+	messagesOf := func(q *meta.Queue) uint64 { return stats[q.ID].Ready + stats[q.ID].Unacked + stats[q.ID].Scheduled }
 	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(messagesOf(b), messagesOf(a)) })
 	var losses []string
 	for _, q := range queues {

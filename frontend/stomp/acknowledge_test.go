@@ -88,7 +88,7 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 
 func TestLateAckRemovesItsMessages(t *testing.T) {
 	for mode, want := range map[string]string{"client": "q 0 0", "client-individual": "q 1 0"} {
-		withNode(t, func(c *settings.Config) { c.ConsumerTimeoutMs = 60_000 }, func(t *testing.T, tc testCluster) {
+		withNode(t, func(c *settings.Config) { c.ConsumerTimeoutMs, c.NewVHosts.QueueType = 60_000, "quorum" }, func(t *testing.T, tc testCluster) {
 			c := tc.connect()
 			c.sendConfirmed("q", "1", "2")
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:"+mode)

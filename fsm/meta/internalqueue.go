@@ -70,3 +70,8 @@ func (v *View) InternalQueuesOf(vhost string) iter.Seq[*Queue] {
 
 // AllQueues iterates over the queues of all vhosts, including internal queues, oldest first.
 func (v *View) AllQueues() iter.Seq[*Queue] { return queuesOf(&v.queueIDs, 0) }
+
+// MayHaveScheduled reports whether a queue can store scheduled messages.
+func (q *Queue) MayHaveScheduled() bool {
+	return q.Role == ClientQueue && !q.IsStream() || q.Role == RoleDelayed
+}

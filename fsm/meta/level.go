@@ -26,6 +26,8 @@ const (
 	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements
 	LevelCheckedRestore = 30 // leaders tell a restore what their queues have
 	LevelRoom           = 30 // nodes tell each other how much room their disks have
+	LevelSchedules      = 30 // queues store scheduled messages
+	LevelProgress       = 30 // homes tell leaders that a job is still running
 )
 
 // LevelOldest is the level of the last release, and the lowest at which this build serves.

@@ -53,6 +53,7 @@ const (
 	partRecall         = 0x5C
 	partCancelRecall   = 0x5D
 	partEraseOldest    = 0x5E
+	partRecurrence     = 0x5F
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's

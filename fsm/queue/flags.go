@@ -16,7 +16,9 @@ const ExplicitPriority uint8 = 4
 // skip the lookup for all other messages.
 const Refusable uint8 = 8
 
-// Flag 16 is set in some messages of older builds, and has no meaning.
+// Scheduled flags a message whose headers a leader must read before it publishes a scheduled one. It is only a hint, because
+// older builds have set this bit in other messages.
+const Scheduled uint8 = 16
 
 // WaitsInLine flags a handover whose source waits in line if a queue refuses it. Only the leader's decision depends
 // on it.

@@ -51,6 +51,8 @@ func newOp(opcode byte) op {
 		return &recallOp{}
 	case partCancelRecall:
 		return &cancelRecallOp{}
+	case partRecurrence:
+		return &Recurrence{}
 	}
 	return nil
 }
@@ -97,6 +99,8 @@ func (s *State) applyOp(o op, term uint64, isOwnTerm bool, fx *Effects) {
 		s.beginRecall(o.queue, &o.Recall, fx)
 	case *cancelRecallOp:
 		s.applyCancelRecall(o.queue, o.number, fx)
+	case *Recurrence:
+		s.recur(o, fx)
 	}
 }
 

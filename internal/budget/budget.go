@@ -28,9 +28,9 @@ const (
 	MemoryQueues                   // the page cache of transient and exclusive queues, and the buffers of MQTT clients
 	Handovers                      // dead letters, delayed and moved messages in transit
 	StreamReads                    // chunks that readers of streams have loaded
-	MessageKeys                    // the look-ahead of queues that are ordered by key
 	Deliveries                     // messages that wait for a client's socket
 	Links                          // messages in shovels, federation links and migrations
+	MessageKeys                    // the keys of waiting messages, and the times of those that expire early
 	Backlogs                       // input that was read behind a request or a publish that waits
 	Unacknowledged                 // the records of messages that consumers hold
 	RetainedTopics                 // the indexes of retained MQTT messages
@@ -51,9 +51,9 @@ var holders = [holderCount]struct {
 	MemoryQueues:     {"memory_queues", 40},
 	Handovers:        {"handovers", 5},
 	StreamReads:      {"stream_reads", 5},
-	MessageKeys:      {"message_keys", 2},
 	Deliveries:       {"deliveries", 15},
-	Links:            {"links", 8},
+	Links:            {"links", 10},
+	MessageKeys:      {"message_keys", 25},
 	Backlogs:         {"backlogs", 8},
 	Unacknowledged:   {"unacknowledged", 40},
 	RetainedTopics:   {"retained_topics", 60},

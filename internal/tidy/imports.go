@@ -45,8 +45,8 @@ var prohibitions = []struct {
 	{from: []string{"warrentest"}, to: subsystems, reason: "applications import it without the rest of Warren"},
 	{from: []string{"examples"}, to: subsystems, except: []string{"examples"}, reason: "an application needs none of Warren's code"},
 	{
-		from: []string{"test/sim/queue/model", "test/sim/queue/history", "test/sim/link/model", "test/sim/stream/model", "test/sim/mqtt/model", "test/sim/standby/model", "test/sim/undo/model", "test/sim/timeline"}, to: subsystems,
-		except: []string{"test/harness/fault", "test/sim/queue/history", "test/sim/queue/ops", "test/sim/link/ops", "test/sim/stream/ops", "test/sim/standby/ops", "test/sim/undo/ops", "test/sim/timeline"},
+		from: []string{"test/sim/queue/model", "test/sim/queue/history", "test/sim/link/model", "test/sim/stream/model", "test/sim/mqtt/model", "test/sim/standby/model", "test/sim/undo/model", "test/sim/job/model", "test/sim/timeline"}, to: subsystems,
+		except: []string{"test/harness/fault", "test/sim/queue/history", "test/sim/queue/ops", "test/sim/link/ops", "test/sim/stream/ops", "test/sim/standby/ops", "test/sim/undo/ops", "test/sim/job/ops", "test/sim/timeline"},
 		reason: "a model must not share the engine's mistakes",
 	},
 }
@@ -63,6 +63,7 @@ var thirdPartyModules = map[string][]string{
 	"github.com/hashicorp/raft":              {"cluster/raftgroup", "cluster/transport", "storage/raftlog", "storage/snapshot"},
 	"github.com/hashicorp/raft-boltdb":       {"storage/raftlog"},
 	"go.etcd.io/bbolt":                       {"storage/raftlog"},
+	"github.com/netresearch/go-cron":         {"mq/schedule"},
 	"github.com/hashicorp/memberlist":        {"cluster/member"},
 	"github.com/hashicorp/go-hclog":          {"cluster/raftgroup"},
 	"github.com/prometheus":                  {"management"},

@@ -91,8 +91,8 @@ type Limits struct {
 	// DeliveryMemoryBytes is the memory for the deliveries that wait for a node's sockets. Beyond it
 	// they are spooled to disk, and consumers get less link credit. Minimum: 1.
 	DeliveryMemoryBytes int
-	// LookAheadMessages is how many keyed messages of a queue its leader tracks. Minimum: 1.
-	LookAheadMessages int
+	// LookAheadKeys is how many keys of a queue its leader tracks. Minimum: 1.
+	LookAheadKeys int
 	// StandbySlackBytes is how much a standby's group receives during an alarm, and how many bytes of removed
 	// messages a primary's node keeps for a slow round. Minimum: 1.
 	StandbySlackBytes int
@@ -143,7 +143,7 @@ func (l *Limits) fields() []field {
 		{"WindowBytes", &l.WindowBytes, 1, 4 << 10},
 		{"DeliveryMemoryBytes", &l.DeliveryMemoryBytes, 1, 64 << 10},
 		{"RefusedWaitMs", &l.RefusedWaitMs, 1, 2000},
-		{"LookAheadMessages", &l.LookAheadMessages, 1, 0},
+		{"LookAheadKeys", &l.LookAheadKeys, 1, 0},
 		{"StandbySlackBytes", &l.StandbySlackBytes, 1, 0},
 		{"AppendPartBytes", &l.AppendPartBytes, 1, 0},
 		{"InboxRequests", &l.InboxRequests, 8, 0},

@@ -27,7 +27,7 @@ func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 		}
 	}
 	for f := range reflect.TypeFor[Limits]().Fields() {
-		if slices.Contains([]string{"LookAheadMessages", "StandbySlackBytes", "AppendPartBytes", "InboxRequests"}, f.Name) { // left to the tests of their features
+		if slices.Contains([]string{"LookAheadKeys", "StandbySlackBytes", "AppendPartBytes", "InboxRequests"}, f.Name) { // left to the tests of their features
 			continue
 		}
 		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || minimum[f.Name] == 0 {

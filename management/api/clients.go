@@ -47,7 +47,7 @@ type Consumer struct {
 	Arguments   json.RawMessage `json:"arguments"` // encoded by the function Arguments
 	Exclusive   *bool           `json:"exclusive,omitempty"`
 	TimeoutMs   *uint64         `json:"consumer_timeout,omitempty"` // 0 means no timeout
-	Status      string          `json:"activity_status,omitempty"`  // "up", or for a single active consumer "single_active" or "waiting"
+	Status      string          `json:"activity_status,omitempty"`  // "up", "timed_out", or for a single active consumer "single_active" or "waiting"
 	Client      string          `json:"client,omitempty"`           // the connection's UserProvidedName
 	Unacked     *int            `json:"messages_unacknowledged,omitempty"`
 }

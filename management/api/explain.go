@@ -22,12 +22,14 @@ type Right struct {
 	Granted bool   `json:"granted"`
 }
 
-// Delayed describes a message that is waiting in a delayed-message exchange.
+// Delayed describes a scheduled message of a queue or a delayed exchange.
 type Delayed struct {
-	Position     uint64 `json:"position"` // identifies the message within the exchange
+	Position     uint64 `json:"position"` // identifies the message within its queue or exchange
 	DueMs        int64  `json:"due"`      // delivery time, in Unix ms
 	RoutingKey   string `json:"routing_key"`
 	PayloadBytes uint64 `json:"payload_bytes"`
+	ID           string `json:"id,omitempty"`
+	Schedule     string `json:"schedule,omitempty"` // set if the message recurs
 }
 
 // Forecast is what a change of policies would do to the present messages of a queue or a stream.

@@ -43,7 +43,7 @@ type Message struct {
 	Redelivered     bool           `json:"redelivered"`
 	State           string         `json:"state"`
 	Deliveries      uint32         `json:"deliveries"`    // number of times the message was delivered
-	DueMs           int64          `json:"due,omitempty"` // time of the next attempt, if the message waits for a retry
+	DueMs           int64          `json:"due,omitempty"` // set if the message waits for a retry, or is scheduled
 	Properties      map[string]any `json:"properties"`
 	PayloadBytes    int            `json:"payload_bytes"`
 	Payload         string         `json:"payload"`

@@ -39,6 +39,8 @@ const (
 	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
 	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead
 	StallImbalance   StallKind = "imbalance"    // one consumer works through a backlog of its own, while others wait
+	StallTimedOut    StallKind = "timed_out"    // consumers have settled nothing since a delivery timed out
+	StallDue         StallKind = "due"          // scheduled messages are due, and wait for room in their queue
 	StallScheduled   StallKind = "scheduled"    // consumers keep tasks until they are due, which is no fault
 )
 

@@ -178,6 +178,7 @@ type Queue struct {
 	Leader    string `json:"leader"` // node id, "" if none is known
 	Ready     int64  `json:"messages_ready"`
 	Unacked   int64  `json:"messages_unacked"`
+	Scheduled int64  `json:"messages_scheduled,omitempty"`
 	Consumers int64  `json:"consumers"`
 }
 

@@ -17,10 +17,12 @@ import (
 type Messages interface {
 	// Browse reads messages from the queue's leader without affecting its consumers.
 	Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
-	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one, or
-	// sends it immediately, and reports whether it still existed.
-	ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) ([]api.Delayed, error)
+	// ListDelayed returns the messages of a delayed exchange that are due next, or the one with an ID. EndDelay
+	// cancels one, or sends it immediately, and reports whether it still existed. The next two do the same for a queue.
+	ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange, id string) ([]api.Delayed, error)
 	EndDelay(ctx context.Context, caller api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
+	ListScheduled(ctx context.Context, caller api.Caller, q *meta.Queue, id string) ([]api.Delayed, error)
+	EndScheduled(ctx context.Context, caller api.Caller, q *meta.Queue, position uint64, send bool) (bool, error)
 	// ListWaiting returns all messages of a vhost that wait for their destinations; the caller must filter them.
 	ListWaiting(ctx context.Context, vhost string) (api.WaitingList, error)
 	// DropWaiting drops the messages that wait only for the given queues. The count is also valid after an error.

@@ -153,7 +153,7 @@ func addCounts(row api.Row, st api.Queue, names map[string]string) (responded bo
 	}
 	row["state"] = "running"
 	row["messages"], row["messages_ready"], row["messages_unacknowledged"] = st.Ready+st.Unacked, st.Ready, st.Unacked
-	row["consumers"] = st.Consumers
+	row["messages_scheduled"], row["consumers"] = st.Scheduled, st.Consumers
 	return true
 }
 

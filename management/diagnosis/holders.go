@@ -66,7 +66,7 @@ func (s *State) withHolders(findings []Finding) (named []Finding) {
 	for _, f := range findings {
 		var h *api.Holder
 		switch f.Template {
-		case textHeld, textKeyHeld, textImbalance: // the queue's other consumers may be healthy
+		case textHeld, textTimedOut, textKeyHeld, textImbalance: // the queue's other consumers may be healthy
 			h = byID[f.holder]
 		case textLooping, textStarved:
 			h = byQueue[Name{f.VHost, f.Object}]

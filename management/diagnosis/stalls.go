@@ -73,6 +73,11 @@ func (s *State) stallFindings() (findings []Finding) {
 		case api.StallHeld:
 			v["consumers"] = x.Consumers
 			add(StuckConsumers, textHeld, adviceHeld, ctlCommand("list_consumers", "-p", x.VHost))
+		case api.StallTimedOut:
+			v["consumers"] = x.Consumers
+			add(StuckConsumers, textTimedOut, adviceTimedOut, ctlCommand("list_consumers", "-p", x.VHost, "queue_name", "consumer_tag", "activity_status"))
+		case api.StallDue:
+			add(HandoverStalled, textDueWait, adviceHandoverStalled, listWaiting)
 		case api.StallImbalance:
 			v["consumers"] = x.Consumers
 			add(UnevenConsumers, textImbalance, adviceImbalance, ctlCommand("list_consumers", "-p", x.VHost))

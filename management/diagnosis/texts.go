@@ -175,6 +175,9 @@ const (
 const (
 	textHeld              = "{consumers} {consumers|consumer|consumers} of {queue} {consumers|holds|hold} {n} {n|message|messages} and {consumers|has|have} acknowledged none for {stalled_ms}."
 	adviceHeld            = "Check or restart the consumers. If their jobs take this long, set consumer-timeout in a policy for the queue: half of that time is then allowed."
+	textTimedOut          = "{consumers} {consumers|consumer|consumers} of {queue} {consumers|has|have} timed out, and {consumers|has|have} acknowledged nothing for {stalled_ms} since."
+	adviceTimedOut        = "Check or restart the workers. If their jobs take this long, let them report progress, or raise consumer-timeout."
+	textDueWait           = "{n} scheduled {n|message|messages} of {queue} {n|is|are} due, and {n|has|have} waited for room in that queue for {stalled_ms}."
 	adviceStuckHolder     = "Check the client on {connection} ({client}), which holds {held} {held|message|messages}. If its jobs take this long, set consumer-timeout in a policy for the queue. This command closes the connection, which returns its messages:"
 	textConsumerBlocked   = "A consumer of {queue} cannot acknowledge messages, because it publishes on the same connection, which is blocked."
 	adviceConsumerBlocked = "Give the client on {connection} ({client}) separate connections for publishing and consuming. It holds {held} {held|message|messages} until publishing resumes. This command closes the connection, which returns its messages:"
@@ -193,7 +196,7 @@ const (
 	textQueueFull         = "Queue {queue} has reached its length limit, and has recently refused {n} {n|message|messages}."
 	adviceQueueFull       = "Consume its messages, or raise its limit."
 	textKeyHeld           = "In queue {queue}, {n} {n|message|messages} with the key {key} {n|has|have} waited {stalled_ms} for an earlier one."
-	textLookAheadFull     = "Queue {queue} has had idle consumers for {stalled_ms}, because its look-ahead is full. {n} waiting {n|message has|messages have} the key {key}."
+	textLookAheadFull     = "Queue {queue} has had idle consumers for {stalled_ms}, because it has more keys than fit into memory. {n} waiting {n|message has|messages have} the key {key}."
 	adviceKeyBlocked      = "The messages of a key are delivered one at a time. Find out why its oldest message is slow or fails, or use finer keys. This command shows that message:"
 	adviceKeyHolder       = "The messages of a key are delivered one at a time. Check the client on {connection} ({client}), which holds the oldest one. This command closes the connection, which returns its messages:"
 	textRelocationStalled = "Queue {queue} has been moving to another group for {stalled_ms}."

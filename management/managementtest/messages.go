@@ -73,7 +73,7 @@ func (n *Node) CancelMove(_ context.Context, id string) bool {
 }
 
 // ListDelayed returns one message for every exchange. It rejects a caller that an external backend rejects.
-func (n *Node) ListDelayed(_ context.Context, caller api.Caller, x *meta.Exchange) ([]api.Delayed, error) {
+func (n *Node) ListDelayed(_ context.Context, caller api.Caller, x *meta.Exchange, _ string) ([]api.Delayed, error) {
 	if r := caller.User.Rights; r != nil && r.Use(x.VHost, "exchange", x.Name, "read") != nil {
 		return nil, mq.Errorf(mq.AccessRefused, "read access to exchange '%s' refused", x.Name)
 	}
@@ -83,6 +83,20 @@ func (n *Node) ListDelayed(_ context.Context, caller api.Caller, x *meta.Exchang
 // EndDelay records the call. Only position 3 exists.
 func (n *Node) EndDelay(_ context.Context, _ api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
 	n.Calls = append(n.Calls, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
+	return position == 3, nil
+}
+
+// ListScheduled returns one message for every queue, unless id selects another.
+func (n *Node) ListScheduled(_ context.Context, _ api.Caller, _ *meta.Queue, id string) ([]api.Delayed, error) {
+	if id != "" && id != "nightly" {
+		return nil, nil
+	}
+	return []api.Delayed{{Position: 3, DueMs: 60_000, RoutingKey: "k", PayloadBytes: 5, ID: "nightly", Schedule: "0 3 * * * (UTC)"}}, nil
+}
+
+// EndScheduled is like EndDelay.
+func (n *Node) EndScheduled(_ context.Context, _ api.Caller, q *meta.Queue, position uint64, send bool) (bool, error) {
+	n.Calls = append(n.Calls, fmt.Sprintf("take %d of %s, send %t", position, q.Name, send))
 	return position == 3, nil
 }
 

@@ -182,7 +182,8 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		}
 		if !withStats {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
-				return strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details") || name == "messages_ram" || name == "messages_persistent"
+				isCount := name == "messages_ram" || name == "messages_persistent" || name == "messages_scheduled"
+				return isCount || strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details")
 			})
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"warren/mq"
 	"warren/mq/amqp10"
@@ -27,6 +29,22 @@ func Headers(c mq.Content) mq.Table {
 	}
 	t, _, _ := fieldtable.Parse(raw)
 	return t
+}
+
+// HeadersWithExactTimes is like Headers, but the named ones keep the milliseconds of an AMQP 1.0 timestamp.
+func HeadersWithExactTimes(c mq.Content, names ...string) mq.Table {
+	headers := Headers(c)
+	if !IsAMQP10(c) {
+		return headers
+	}
+
+	h := amqp10.ReadHead(c)
+	for i, f := range headers {
+		if v := h.Lookup(f.Key); slices.Contains(names, f.Key) && v.Kind() == codec.Timestamp {
+			headers[i].Value = time.UnixMilli(v.Int64())
+		}
+	}
+	return headers
 }
 
 // UserID returns the user-id property as a slice of c. It is nil if the property is absent, and non-nil if it

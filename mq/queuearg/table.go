@@ -16,8 +16,17 @@ const (
 	UpstreamPattern = "federation-upstream-pattern"
 )
 
-// GroupHeader is the argument that orders a queue by key.
-const GroupHeader = "x-group-header"
+// GroupHeader is the argument that gives a queue's messages their keys, and GroupConcurrency limits each key.
+const (
+	GroupHeader      = "x-group-header"
+	GroupConcurrency = "x-group-concurrency"
+)
+
+// DeliveryTimeHeader is the argument that names a header with a message's due time.
+const DeliveryTimeHeader = "x-delivery-time-header"
+
+// TimeoutOutcome is the argument that can make a consumer timeout count as a failed delivery.
+const TimeoutOutcome = "x-consumer-timeout-outcome"
 
 // The arguments that streams support.
 const (
@@ -99,6 +108,9 @@ var table = []Row{
 	{Name: "x-consumer-timeout", Type: Integer, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, PolicyRange: Range{0, DurationMsMax}, Merge: LowestWins, Noun: "consumer timeout", Streams: StreamIgnoresKey,
 		Description: "Milliseconds within which a consumer must acknowledge a delivery", Samples: []any{100, 1000}},
+	{Name: TimeoutOutcome, Type: Text, Values: []string{"returned", "failed"}, Invalid: "invalid_consumer_timeout_outcome", Own: true,
+		Policy: RegularPolicy, Noun: "consumer timeout outcome. Must be one of: returned, failed",
+		Description: "What a consumer timeout is: returned (default), or failed, which counts towards the delivery limit", Samples: []any{"returned"}},
 	{Name: "x-delayed-retry-type", Type: Text, Values: []string{"all", "failed", "returned", "disabled"}, Invalid: "invalid_delayed_retry_type",
 		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "delayed retry type. Must be one of: all, failed, returned, disabled",
 		Description: "Which requeued messages to delay: all, failed (basic.reject, client disconnects), returned (basic.nack, consumer timeouts) or disabled",
@@ -109,6 +121,12 @@ var table = []Row{
 	{Name: "x-delayed-retry-max", Type: Integer, Range: Range{0, unbounded},
 		Policy: OperatorPolicy, PolicyRange: Range{1, unbounded}, Merge: LowestWins, Noun: "delayed retry maximum delay. Must be a positive integer",
 		Description: "Longest delay before a redelivery, in milliseconds", Samples: []any{300, 1000}},
+	{Name: "x-delayed-retry-multiplier", Type: Integer, Range: Range{1, 1000}, Own: true,
+		Policy: RegularPolicy, Noun: "delayed retry multiplier. Must be an integer from 1 to 1000",
+		Description: "Factor by which the delay grows with each redelivery", Samples: []any{1, 2}},
+	{Name: "x-delayed-retry-jitter", Type: Integer, Range: Range{0, 100}, Own: true,
+		Policy: RegularPolicy, Noun: "delayed retry jitter. Must be an integer from 0 to 100, in per cent",
+		Description: "Per cent by which each delay is shortened or lengthened at random", Samples: []any{0}},
 	{Name: "x-message-deduplication", Type: Boolean,
 		Fixed:       "a message is checked and recorded only when it arrives",
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
@@ -117,7 +135,12 @@ var table = []Row{
 		Description: "Maximum deliveries per second, over all consumers", Samples: []any{3, 10, 25}},
 	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
 		Fixed:       "consumers hold the keys of their messages",
-		Description: "Header with the key by which messages are delivered in order, one at a time"},
+		Description: "Header with a message's key. Keys take turns, and the messages of each start in order"},
+	{Name: GroupConcurrency, Type: Integer, Range: Range{0, 1_000_000_000}, Own: true,
+		Policy: RegularPolicy, Noun: "group concurrency. Must be an integer from 0 to 1000000000",
+		Description: "Number of a key's messages that may be out at once (default: 1; 0: no limit)", Samples: []any{1}},
+	{Name: DeliveryTimeHeader, Type: Text, Range: Range{1, fieldtable.ShortStringMax}, Own: true, Policy: RegularPolicy, Noun: "header name",
+		Description: "Header that has the time before which a message is not delivered, beside x-opt-delivery-time", Samples: []any{"due"}},
 	{Name: AtomicTransactions, Type: Boolean, Compared: true,
 		Fixed:       "a consumer's open transaction relies on it",
 		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},

@@ -109,32 +109,6 @@ func (s Messages) MayReadRecord(ctx context.Context, caller api.Caller, vhost, o
 	})
 }
 
-// ListDelayed returns the messages of a delayed exchange that are due next.
-func (s Messages) ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) (messages []api.Delayed, err error) {
-	if err := s.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
-		return nil, err
-	}
-	next, err := s.Broker.NextDue(ctx, x.VHost, x.Name)
-	for _, d := range next {
-		messages = append(messages, api.Delayed{Position: uint64(d.Seq), DueMs: d.DueMs, RoutingKey: d.RoutingKey, PayloadBytes: d.BodyBytes})
-	}
-	return messages, err
-}
-
-// EndDelay cancels a message that is waiting in a delayed exchange or, if send is set, routes it immediately.
-// It reports whether the message was still waiting. Cancelling requires write permission in addition to read
-// permission, because every consumer that binds a queue to the exchange has read permission.
-func (s Messages) EndDelay(ctx context.Context, caller api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
-	checkWrite, endDelay := (*permit.Grant).Write, s.Broker.CancelDelayed
-	if send {
-		checkWrite, endDelay = (*permit.Grant).PublishTo, s.Broker.SendDelayed
-	}
-	if err := s.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), checkWrite(g, x.Name)) }); err != nil {
-		return false, err
-	}
-	return endDelay(ctx, x.VHost, x.Name, mq.Seq(position))
-}
-
 // Session opens an in-process client with the permissions of a user.
 func (s Messages) Session(ctx context.Context, user mq.User, vhost string) (api.Client, error) {
 	session, err := s.Broker.Open(ctx, user, vhost, func(*mq.Error) {})

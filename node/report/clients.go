@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"warren/broker"
+	"warren/broker/session"
 	"warren/cluster/rpc"
 	"warren/frontend"
 	"warren/internal/budget"
@@ -208,7 +209,7 @@ func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out
 		out = append(out, api.Consumer{
 			VHost: c.Queue.VHost, Queue: c.Queue.Name, Connection: frontendConsumers[i].Connection, Node: cs.Name, User: frontendConsumers[i].User, Channel: frontendConsumers[i].Channel, Tag: frontendConsumers[i].Tag,
 			AckRequired: !c.NoAck, Prefetch: c.Prefetch, Active: c.Active, Arguments: api.Arguments(c.Args),
-			Exclusive: new(c.Exclusive), TimeoutMs: new(c.TimeoutMs), Status: activityStatus(c.Single, c.Active),
+			Exclusive: new(c.Exclusive), TimeoutMs: new(c.TimeoutMs), Status: activityStatus(&c),
 			Client: frontendConsumers[i].Client, Unacked: new(c.Unacked),
 		})
 	}
@@ -237,12 +238,14 @@ func (cs *Clients) describeSubscription(c *frontend.StreamClient) api.Consumer {
 	}
 }
 
-// activityStatus returns RabbitMQ's activity status for a consumer.
-func activityStatus(single, active bool) string {
+// activityStatus returns RabbitMQ's activity status for a consumer, or that it has timed out.
+func activityStatus(c *session.Consumer) string {
 	switch {
-	case !single:
+	case c.TimedOut:
+		return "timed_out"
+	case !c.Single:
 		return "up"
-	case active:
+	case c.Active:
 		return "single_active"
 	}
 	return "waiting"

@@ -21,7 +21,7 @@ func clientRows(c *Config) []Row {
 		{Key: "max_message_size", Env: "WARREN_MAX_MESSAGE_SIZE", Value: number(&c.MaxMessageBytes, clamp(parsePositive, 1, messageBytesMax)), Effect: ForNewConnections, Default: "16777216", Example: "134217728",
 			Text: "The largest message body in bytes. The upper limit is 134217728 (128 MiB)."},
 		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, withKeywords("undefined infinity false", 0, parseNatural)), Effect: OnReload, Default: "0", Example: "1800000",
-			Text: "The time in milliseconds that a consumer has to acknowledge a delivery, unless the consumer or its queue sets a timeout. 0 means no limit."},
+			Text: "The time in milliseconds that a consumer of a quorum queue has to acknowledge a delivery, unless the consumer or its queue sets a timeout. 0 means no limit."},
 		{Key: "connection_max", Aliases: "max_connections", Env: "WARREN_CONNECTION_MAX", Value: limitValue(&c.ConnectionMax), Effect: OnReload, Default: "infinity", Example: "10000",
 			Text: "The maximum number of AMQP connections to this node."},
 		{Key: "channel_max_per_node", Value: limitValue(&c.NodeChannelMax), Effect: OnReload, Default: "infinity", Example: "50000",

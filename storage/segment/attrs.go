@@ -1,5 +1,7 @@
 package segment
 
+import "slices"
+
 // msgAttrs are the attributes of a message that are available even while it is paged out.
 type msgAttrs struct{ flags, prio uint8 }
 
@@ -79,4 +81,10 @@ func (c *chunk) attrsOf(slot int) msgAttrs {
 		return c.attrs.bySlot[slot]
 	}
 	return c.commonAttrs
+}
+
+// MayExpire reports whether a message of queue q may have an expiry. It pages nothing in.
+func (s *Store) MayExpire(q uint64) bool {
+	qu := s.queue(q)
+	return qu != nil && slices.ContainsFunc(qu.chunks, func(c *chunk) bool { return c.hasExpiry && c.countOf(QueuedMessages) > 0 })
 }

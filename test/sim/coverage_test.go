@@ -60,6 +60,8 @@ func exemptions() map[string][]string {
 			"x-max-hops", "x-downstream-name", "x-downstream-vhost", "x-received-from", "x-bound-from", "x-internal-purpose", "x-link-offset-name",
 			"command restart_shovel", "command delete_shovel", "command restart_federation_link", "command set_parameter", "command clear_parameter",
 		},
+		"the job schedules generate it":                            {"x-schedule", "x-schedule-id", "x-schedule-cancel", "x-schedule-due"},
+		"only unit and integration tests have it":                  {"x-schedule-zone", "command cancel_scheduled_message", "command send_scheduled_message"},
 		"the undo schedules generate it":                           {"x-keep-acknowledged", "policy keep-acknowledged", "x-replayed-from"},
 		"the schedules with changes generate it":                   {"command change_queue"},
 		"the schedules in lockstep generate it":                    {"command drop_waiting_messages"},

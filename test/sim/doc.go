@@ -12,7 +12,7 @@
 //   - scheduler, overlay: the order of goroutines, and the changes to Go's runtime that control it
 //   - search: worker processes, hang detection and shrinking
 //
-// The workloads are queue, stream, link, mqtt, standby and undo. Each has three packages:
+// The workloads are queue, stream, link, mqtt, standby, undo and job. Each has three packages:
 //
 //   - ops defines its steps and generates them. It knows nothing about faults.
 //   - driver implements runner.Workload. It executes the steps and records a history.

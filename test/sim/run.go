@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	jobdriver "warren/test/sim/job/driver"
 	linkdriver "warren/test/sim/link/driver"
 	mqttdriver "warren/test/sim/mqtt/driver"
 	queuedriver "warren/test/sim/queue/driver"
@@ -19,9 +20,8 @@ import (
 // The default limits, as documented in docs/develop/guarantees.md.
 const defaultWaitingDeadLetters, defaultUncountedDeadLetters, defaultDeadLetterWaitMs = 512, 4096, 60_000
 
-// defaultLookAhead is documented in docs/develop/work-queues.md. It is the minimum, which the memory budget
-// cannot lower.
-const defaultLookAhead = 100
+// defaultLookAhead is a number of keys that fit into any memory budget.
+const defaultLookAhead = 70
 
 // Run executes a schedule on simulated clusters. It must be called in a testing/synctest bubble.
 func Run(s *schedule.Schedule) search.Result {
@@ -37,7 +37,7 @@ func Run(s *schedule.Schedule) search.Result {
 				UncountedDeadLetters:  cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
 				PartBytes:             limits.PartBytes,
 				PartTime:              4 * time.Duration(s.LatencyMs) * time.Millisecond, // two round trips
-				LookAhead:             cmp.Or(limits.LookAheadMessages, defaultLookAhead),
+				LookAhead:             cmp.Or(limits.LookAheadKeys, defaultLookAhead),
 			})
 		case schedule.Stream:
 			workloads[name] = streamdriver.New(w)
@@ -49,6 +49,8 @@ func Run(s *schedule.Schedule) search.Result {
 			workloads[name] = standbydriver.New(w)
 		case schedule.Undo:
 			workloads[name] = undodriver.New(w)
+		case schedule.Job:
+			workloads[name] = jobdriver.New(w)
 		}
 	}
 	return runner.Run(w, workloads)

@@ -63,6 +63,8 @@ func TestUndoSchedules(t *testing.T) {
 	}
 }
 
+func TestJobSchedules(t *testing.T) { searchSeeds(t, seeds.Job) }
+
 func TestClockSchedules(t *testing.T) { searchSeeds(t, seeds.Clock) }
 
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }

@@ -187,12 +187,13 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	saved := false
 	for i := range parcel.Targets {
 		t := &parcel.Targets[i]
-		expiryMs := parcel.Expiry(t, func() int64 { return pl.capturedAtMs })
+		terms := parcel.Terms(t, func() int64 { return pl.capturedAtMs })
+		flags := terms.Flags &^ t.Flags
 		for _, id := range t.Queues {
 			if isTransient(t.Group) || pl.closed[id] {
 				continue
 			}
-			if err := f(id, mq.Stored{Flags: parcel.Flags, Priority: parcel.Priority, ExpiryMs: expiryMs, Content: parcel.Content}); err != nil {
+			if err := f(id, mq.Stored{Flags: flags, Priority: parcel.Priority, ExpiryMs: terms.ExpiryMs, Content: parcel.Content}); err != nil {
 				return err
 			}
 			saved = true
@@ -224,7 +225,7 @@ func (pl *placement) addressOfUnbegun(s *source, m *mq.Stored, x *record) *addre
 		to.Why = address.Rejected
 	case x.buried:
 		to.Why = address.MaxLength
-	case !held && s.final.AtMs != 0 && m.ExpiryMs != 0 && m.ExpiryMs <= s.final.AtMs:
+	case !held && s.final.AtMs != 0 && m.ExpiryMs != 0 && m.ExpiryMs <= s.final.AtMs && queue.ScheduledTime(m.ExpiryMs) == 0:
 		to.Why = address.TimedOut
 	default:
 		return nil

@@ -327,7 +327,8 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 			}
 			from = page.Next
 			messages := slices.DeleteFunc(page.Messages, func(b browse.Message) bool {
-				return b.Seq > last || b.State == browse.Leaving || o.DeadLetters != nil && !o.DeadLetters.Include(&b, o.Queue.Name)
+				isInQueue := b.State != browse.Leaving && b.State != browse.Scheduled
+				return b.Seq > last || !isInQueue || o.DeadLetters != nil && !o.DeadLetters.Include(&b, o.Queue.Name)
 			})
 			if len(messages) > 0 {
 				return messages, nil

@@ -261,30 +261,42 @@ func TestMovedQueueKeepsKeyOrder(t *testing.T) {
 	})
 }
 
-func TestLookAheadIsBoundedAndNamesTheKey(t *testing.T) {
+func TestAKeyPassesTheBacklogOfAnotherOnDisk(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		const lookAhead, backlog = 1000, 5000
+		h := brokertest.BuildCluster(t, 3, 1, brokertest.TinyMemory, func(int, *broker.Options) {})
+		h.AwaitLeaders(t)
+		q := newKeyedQueue(t, h)
+		q.send("a1" + strings.Repeat(" a"+strings.Repeat("x", 100), 10_000) + " b1")
+		h.AwaitPageOut(t)
+
+		h.SetLeader(h.GroupOf("q"), h.Nodes[1])
+		q.consume()
+		brokertest.AdvanceTime(time.Second)
+		q.want("a1 b1")
+	})
+}
+
+func TestKeysThatFillTheirMemoryAreReported(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
-		h := brokertest.BuildCluster(t, 1, 1, brokertest.TinyMemory, func(_ int, o *broker.Options) { o.Limits.LookAheadMessages, o.Budget = lookAhead, memory })
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Limits.LookAheadKeys, o.Budget = 3, memory })
 		h.AwaitLeaders(t)
 		q, n := newKeyedQueue(t, h), h.Nodes[0]
-		q.send("b1 b2" + strings.Repeat(" a"+strings.Repeat("x", 500), backlog) + " c1")
-		h.AwaitPageOut(t)
+		q.send("b1 b2 a1 a2 a3 c1 d1")
 		q.consume()
+
 		var stalls []shard.Stall
 		for range 6 {
 			brokertest.AdvanceTime(3 * time.Second)
 			stalls = n.Stalls()
 		}
-		if len(stalls) != 1 || stalls[0].Kind != shard.LookAheadFull || stalls[0].Key != `"a"` || stalls[0].Messages != lookAhead-3 {
-			t.Errorf("stalls = %+v, want a full look-ahead with %d messages of the key a", stalls, lookAhead-3)
+		if len(stalls) != 1 || stalls[0].Kind != shard.LookAheadFull || stalls[0].Key != `"a"` || stalls[0].Messages != 2 {
+			t.Errorf("stalls = %+v, want a full index with 2 messages of the key a", stalls)
 		}
-		if got, read := len(q.in.All()), n.Pager.Stats().BytesIn; got != 2 || read > backlog*500/2 {
-			t.Errorf("got %d messages after reading %d bytes, want 2 without reading the backlog", got, read)
-		}
+
 		account := memory.Account(budget.MessageKeys)
 		if account.Used() == 0 {
-			t.Error("the look-ahead is not in the budget")
+			t.Error("the keys are not in the budget")
 		}
 		q.MustChange(t, mq.QueueDelete{Name: "q"})
 		if brokertest.AdvanceTime(time.Second); account.Used() != 0 {
@@ -293,7 +305,7 @@ func TestLookAheadIsBoundedAndNamesTheKey(t *testing.T) {
 	})
 }
 
-func TestLookAheadGrowsWithTheBudget(t *testing.T) {
+func TestMoreKeysAreReadWhenTheBudgetAllows(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
 		account := memory.Account(budget.MessageKeys)
@@ -301,9 +313,10 @@ func TestLookAheadGrowsWithTheBudget(t *testing.T) {
 		h.AwaitLeaders(t)
 		q := newKeyedQueue(t, h)
 		account.Add(account.Limit())
-		q.send("a1 a2 b1" + strings.Repeat(" a3", 500) + " c1")
+		q.send("a1 b1" + strings.Repeat(" a2 b2", 8000) + " c1")
 		q.consume()
 		q.want("a1 b1")
+
 		account.Release(account.Limit())
 		brokertest.AdvanceTime(2 * time.Second)
 		q.want("a1 b1 c1")

@@ -157,14 +157,14 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 			t.Fatalf("delayed messages = %+v, want the 3 that were published", all)
 		}
 		for _, want := range []bool{true, false} {
-			if cancelled, err := h.Nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || cancelled != want {
+			if cancelled, err := h.Nodes[1].CancelScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "later"), all[1].Seq); err != nil || cancelled != want {
 				t.Fatalf("cancelled: %v, %v; want %v", cancelled, err, want)
 			}
 		}
 		if remaining := listDelayed(t, h); len(remaining) != 2 || remaining[0] != all[0] || remaining[1] != all[2] {
 			t.Errorf("delayed messages = %+v, want %+v without the second", remaining, all)
 		}
-		if _, err := h.Nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
+		if _, err := h.Nodes[1].DelayQueue("/", "none"); err == nil {
 			t.Error("no error for a missing exchange")
 		}
 		if _, err := h.Nodes[1].Delayed(t.Context(), "/", "amq.direct", 1); err == nil {
@@ -178,7 +178,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 2)
 		brokertest.SetUpDelayedExchange(t, h)
 		s := h.Nodes[1].Connect(t)
-		if next, err := h.Nodes[2].NextDue(t.Context(), "/", "later"); err != nil || len(next) != 0 {
+		if next, err := h.Nodes[2].ListScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "later"), ""); err != nil || len(next) != 0 {
 			t.Fatalf("NextDue = %+v, %v; want none", next, err)
 		}
 		const n = 1200 // more than are listed
@@ -186,7 +186,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 		for _, i := range r.Perm(n) {
 			s.PublishWithHeaders(t, "later", "k", strconv.Itoa(i), brokertest.Args(format.DelayHeader, int32(3_600_000+10_000*i)))
 		}
-		next, err := h.Nodes[2].NextDue(t.Context(), "/", "later")
+		next, err := h.Nodes[2].ListScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "later"), "")
 		if err != nil || len(next) != 1000 {
 			t.Fatalf("listed %d messages, err = %v, want 1000", len(next), err)
 		}
@@ -194,7 +194,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 			t.Fatal("not sorted by due time")
 		}
 		for _, want := range []bool{true, false} {
-			if sent, err := h.Nodes[2].SendDelayed(t.Context(), "/", "later", next[0].Seq); err != nil || sent != want {
+			if sent, err := h.Nodes[2].SendScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "later"), next[0].Seq); err != nil || sent != want {
 				t.Fatalf("sent: %v, %v; want %v", sent, err, want)
 			}
 		}
@@ -203,7 +203,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 			t.Errorf("queue has %q, want [0]", got)
 		}
 		testwait.For(t, "the message to leave the list", func() bool {
-			remaining, err := h.Nodes[0].NextDue(t.Context(), "/", "later")
+			remaining, err := h.Nodes[0].ListScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "later"), "")
 			return err == nil && remaining[0] == next[1]
 		})
 	})

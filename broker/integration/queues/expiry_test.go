@@ -41,26 +41,6 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 	}
 }
 
-func TestExpiryOnlyAtHead(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1)
-		s := h.Nodes[2].Connect(t)
-		s.MustDeclare(t, brokertest.DurableQueue)
-		s.MustDeclare(t, mq.QueueDeclare{Name: "clock", Durable: true})
-		s.PublishTo(t, "", "q", "stays", -1)
-		s.PublishTo(t, "", "q", "expires", 1)
-		s.PublishTo(t, "", "clock", "later", 20)
-		testwait.For(t, "a later expiry", func() bool { return s.ReadyCount(t, "clock") == 0 })
-		if n := s.ReadyCount(t, "q"); n != 2 {
-			t.Fatalf("%d ready, want 2: the expired one is not at the head", n)
-		}
-		d := s.MustGet(t, "q")
-		testwait.For(t, "the second message to expire", func() bool { return s.ReadyCount(t, "q") == 0 })
-		s.MustSettle(t, mq.Requeue, d)
-		testwait.For(t, "the first message to be requeued", func() bool { return s.ReadyCount(t, "q") == 1 })
-	})
-}
-
 func TestRequeuedKeepsItsExpiry(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 1)

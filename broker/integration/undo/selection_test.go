@@ -15,7 +15,7 @@ func TestCancelledDelayedMessageReturnsToItsExchange(t *testing.T) {
 		s, _ := fill(t, h, 0)
 		s.MustChange(t, delayedExchange, mq.QueueBind{Queue: "q", Exchange: "x"})
 		s.PublishWithHeaders(t, "x", "", "due", brokertest.Args("x-delay", int32(60_000)))
-		if cancelled, err := h.Nodes[0].CancelDelayed(t.Context(), "/", "x", 1); err != nil || !cancelled {
+		if cancelled, err := h.Nodes[0].CancelScheduled(t.Context(), h.Nodes[0].View().InternalQueueOf("/", "x"), 1); err != nil || !cancelled {
 			t.Fatal(cancelled, err)
 		}
 

@@ -216,8 +216,8 @@ func (t *Table) Delays(h Handover) bool {
 	}
 
 	// Two blocked queues, such as a work queue and its retry queue, can consist of nothing but messages for each other.
-	// No consumer could end that wait.
+	// So can one that is full of scheduled messages. No consumer could end that wait.
 	destination, isBlocked := b.onShortDisk[h.To]
-	mayDeadlock := destination.OnlyHandovers && b.isOnShortDisk(h.From)
+	mayDeadlock := destination.OnlyHandovers && b.isOnShortDisk(h.From) || h.From == h.To && !h.Multiplies
 	return isBlocked && !mayDeadlock
 }

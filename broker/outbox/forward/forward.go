@@ -88,7 +88,8 @@ func (f *Forwarder) OfferExcept(skip func(mq.GroupID, mq.QueueID) bool, v *meta.
 
 // ToTarget converts a routed message to the outbox message for one of its targets.
 func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Message {
-	windows := t.Windows
+	terms := m.Terms(t, nowMs)
+	windows := terms.Windows
 	if len(windows) == 0 {
 		windows = m.Windows
 	} else if len(m.Windows) > 0 {
@@ -99,7 +100,7 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 		history = &queue.DeliveryHistory{Delivered: true}
 	}
 	return outbox.Message{
-		Queues: t.Queues, Flags: m.Flags | t.Flags, Priority: m.Priority, ExpiryMs: m.Expiry(t, nowMs),
+		Queues: t.Queues, Flags: terms.Flags, Priority: m.Priority, ExpiryMs: terms.ExpiryMs,
 		Content: m.Content, Windows: windows, NowMs: m.NowMs, Identity: m.Receipt.Identity(t.Queues), Claim: m.Claim,
 		History: history,
 	}

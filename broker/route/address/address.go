@@ -69,10 +69,17 @@ func DeadLetter(q *meta.Queue, why Reason) *Address {
 	return a
 }
 
-// Delay returns the address of a message in a delayed exchange's queue whose delay is over.
+// Delay returns the address of a scheduled message of q that is due. A delayed exchange routes it. In a client's queue,
+// it goes through the default exchange to that queue's end.
 func Delay(q *meta.Queue) *Address {
+	if q.Role == meta.ClientQueue {
+		return &Address{Why: DelayOver, VHost: q.VHost, Queue: q.Name, Key: q.Name, Rekey: true}
+	}
 	return &Address{Why: DelayOver, VHost: q.VHost, Queue: q.Name}
 }
+
+// IsDueInQueue reports whether Delay has made the address for a client's queue.
+func (a *Address) IsDueInQueue() bool { return a.Why == DelayOver && a.Rekey }
 
 // Transaction returns the address of a message that an atomic transaction of q publishes. The client's node has
 // routed it, so it is encoded with its queues, and is never routed anew.

@@ -35,7 +35,7 @@ func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost strin
 // Targets is like DeadLetterTargets, for the dead letters or delayed messages with one address.
 func (a *Address) Targets(v *meta.View) map[mq.QueueID]bool {
 	r := newReach(v, a.VHost, map[mq.QueueID]bool{})
-	if a.Why == DelayOver {
+	if a.Why == DelayOver && !a.IsDueInQueue() {
 		r.add(a.Queue, true)
 	} else {
 		r.addRoute(a.Exchange, a.Key)

@@ -11,43 +11,55 @@ import (
 
 // Delayed lists up to 1000 messages of a delayed exchange in publishing order, starting at from.
 func (c *Client) Delayed(ctx context.Context, vhost, exchange string, from mq.Seq) ([]peer.Delayed, error) {
-	q, err := c.respondingDelayQueue(ctx, vhost, exchange)
+	q, err := c.DelayQueue(vhost, exchange)
+	if err == nil {
+		err = c.CheckResponds(ctx, q)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return peer.CallDelayed.Send(ctx, c.To(q), from)
 }
 
-// NextDue lists up to 1000 messages of a delayed exchange, the earliest due first.
-func (c *Client) NextDue(ctx context.Context, vhost, exchange string) ([]peer.Delayed, error) {
-	q, err := c.respondingDelayQueue(ctx, vhost, exchange)
-	if err != nil {
+// ListScheduled lists up to 1000 scheduled messages of a queue, or of that of a delayed exchange, the earliest due first.
+// id, unless it is empty, selects one.
+func (c *Client) ListScheduled(ctx context.Context, q *meta.Queue, id string) ([]peer.Delayed, error) {
+	if err := c.CheckResponds(ctx, q); err != nil {
 		return nil, err
 	}
-	return peer.CallNextDue.Send(ctx, c.To(q), struct{}{})
+
+	switch {
+	case c.meta.View().Level() >= meta.LevelSchedules:
+		return peer.CallScheduled.Send(ctx, c.To(q), id)
+	case q.Role == meta.RoleDelayed && id == "":
+		return peer.CallNextDue.Send(ctx, c.To(q), struct{}{})
+	}
+	return nil, nil
 }
 
-// SendDelayed routes a delayed message before it is due, and reports whether it was still waiting.
-func (c *Client) SendDelayed(ctx context.Context, vhost, exchange string, seq mq.Seq) (sent bool, _ error) {
-	q, err := c.delayQueue(vhost, exchange)
-	if err != nil {
-		return false, err
+// SendScheduled publishes a scheduled message before it is due, and reports whether it was still waiting.
+func (c *Client) SendScheduled(ctx context.Context, q *meta.Queue, seq mq.Seq) (sent bool, _ error) {
+	if !c.mayHaveScheduled(q) {
+		return false, nil
 	}
 	return peer.CallSendDelayed.Send(ctx, c.To(q), seq)
 }
 
-// CancelDelayed deletes a delayed message, and reports whether it was still waiting.
-func (c *Client) CancelDelayed(ctx context.Context, vhost, exchange string, seq mq.Seq) (cancelled bool, _ error) {
-	q, err := c.delayQueue(vhost, exchange)
-	if err != nil {
-		return false, err
+// CancelScheduled deletes a scheduled message, and reports whether it was still waiting.
+func (c *Client) CancelScheduled(ctx context.Context, q *meta.Queue, seq mq.Seq) (cancelled bool, _ error) {
+	if !c.mayHaveScheduled(q) {
+		return false, nil
 	}
 	return peer.CallCancelDelayed.Send(ctx, c.To(q), peer.CancelDelayed{Seq: seq, Trashing: c.describeTrashing(ctx, nil, queue.BySelection)})
 }
 
-// delayQueue returns the internal queue that stores a delayed exchange's messages. It returns a NotFound error if the
+func (c *Client) mayHaveScheduled(q *meta.Queue) bool {
+	return q.Role == meta.RoleDelayed || c.meta.View().Level() >= meta.LevelSchedules
+}
+
+// DelayQueue returns the internal queue that stores a delayed exchange's messages. It returns a NotFound error if the
 // exchange does not exist.
-func (c *Client) delayQueue(vhost, exchange string) (*meta.Queue, error) {
+func (c *Client) DelayQueue(vhost, exchange string) (*meta.Queue, error) {
 	v := c.meta.View()
 	if v.Exchange(vhost, exchange) == nil {
 		return nil, meta.NoExchange(vhost, exchange)
@@ -58,12 +70,4 @@ func (c *Client) delayQueue(vhost, exchange string) (*meta.Queue, error) {
 		return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' does not store such messages", exchange, vhost)
 	}
 	return q, nil
-}
-
-func (c *Client) respondingDelayQueue(ctx context.Context, vhost, exchange string) (*meta.Queue, error) {
-	q, err := c.delayQueue(vhost, exchange)
-	if err != nil {
-		return nil, err
-	}
-	return q, c.CheckResponds(ctx, q)
 }

@@ -39,6 +39,9 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 	if err := checkDeadLetters(q, messages); err != nil {
 		return 0, err
 	}
+	if c.meta.View().Level() < meta.LevelSchedules && slices.ContainsFunc(messages, isScheduled) {
+		return 0, mq.Errorf(mq.PreconditionFailed, "the backup has scheduled messages, which need feature level %d: finish the upgrade first", meta.LevelSchedules)
+	}
 	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
 		m := restoredMessage(q, sourceID, &messages[i])
 		m.NowMs = c.nowMs()
@@ -52,6 +55,8 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 	}
 	return restored, c.checkRestored(ctx, q, restored < len(messages))
 }
+
+func isScheduled(m mq.Stored) bool { return queue.ScheduledTime(m.ExpiryMs) != 0 }
 
 // checkDeadLetters returns an error if there are waiting dead letters that cannot be restored into q.
 func checkDeadLetters(q *meta.Queue, messages []mq.Stored) error {
@@ -127,6 +132,9 @@ func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.M
 	m := outbox.Message{
 		Flags: stored.Flags &^ (queue.Refusable | queue.WaitsInLine), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
 		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}},
+	}
+	if isScheduled(*stored) || q.Role == meta.RoleDelayed && stored.Flags&queue.Scheduled != 0 {
+		m.Flags |= queue.Undone // so that it does not replace a newer message with its ID
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
 	if stored.DeadLetter != nil { // Delivered would flag all earlier messages as redelivered

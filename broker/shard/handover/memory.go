@@ -96,6 +96,9 @@ func (c *Sender) hasMemoryFor(e entry, id mq.QueueID, g mq.GroupID) bool {
 	if len(e.path.queues) == 1 && c.loader.bodies.WeightOf(bodiesOf(e.path.source.id), uint64(e.seq)) >= largeBodyBytes {
 		return true
 	}
+	if len(e.path.queues) == 1 && e.path.source.id == id { // a scheduled message only changes its place
+		return true
+	}
 	q := c.state.Queue(id)
 	return q == nil || q.Count() == uint64(q.HandoverCount())
 }

@@ -8,6 +8,8 @@ const (
 	RetryType            = "x-delayed-retry-type"
 	RetryMin             = "x-delayed-retry-min" // milliseconds, like RetryMax
 	RetryMax             = "x-delayed-retry-max"
+	RetryMultiplier      = "x-delayed-retry-multiplier"
+	RetryJitter          = "x-delayed-retry-jitter" // per cent
 )
 
 // Exchange types that have an internal queue (meta.Role), which clients cannot address. Its messages are

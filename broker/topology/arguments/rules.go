@@ -16,12 +16,15 @@ type Rules struct {
 	ExpiresMs           int64       // how long the queue may be unused; negative means forever
 	DeliveryLimit       int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
 	Retry               retryPolicy // delays for requeued messages
+	TimeoutFails        bool        // a consumer timeout is a failed attempt
 	// NeverDropped is set for the at-least-once dead-letter strategy: dead letters wait without limit.
 	NeverDropped bool
 	Priorities   Priorities
 	DeliveryRate int64  // deliveries per second; 0 means unlimited
 	GroupHeader  string // the header by whose value messages are ordered; "" if there is none
-	KeepAcksMs   int64  // how long acknowledged messages are kept; 0 if they are not
+	// GroupConcurrency is the number of a key's messages that may be out at once; 0 means unlimited.
+	GroupConcurrency int
+	KeepAcksMs       int64 // how long acknowledged messages are kept; 0 if they are not
 }
 
 // RulesOf reads the arguments and policies of a queue.
@@ -31,11 +34,14 @@ func RulesOf(q *meta.Queue) Rules {
 	r.ExpiresMs = Expires(q)
 	r.DeliveryLimit = queuearg.DeliveryLimitOf(q.EffectiveArgs())
 	r.Retry = retryOf(q)
+	outcome, _ := q.EffectiveArgs().String(queuearg.TimeoutOutcome)
+	r.TimeoutFails = outcome == "failed"
 	strategy, _ := q.EffectiveArgs().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
 	if r.GroupHeader = GroupHeader(q.Args); r.GroupHeader == "" { // order by key overrides the implicit priorities of a quorum queue
 		r.Priorities = prioritiesOf(q)
 	}
+	r.GroupConcurrency = int(validSetting(q, queuearg.GroupConcurrency, 1))
 	r.DeliveryRate = DeliveryRate(q)
 	r.KeepAcksMs = KeepAcksMs(q)
 	r.Refuse, r.DeadLetterRefused = overflowMode(q)
@@ -77,50 +83,25 @@ func intSetting(q *meta.Queue, key string) int64 {
 	return -1
 }
 
+// validSetting is intSetting for an argument that older builds stored without checking it.
+func validSetting(q *meta.Queue, key string, fallback int64) int64 {
+	if n := intSetting(q, key); n >= 0 && queuearg.Argument(key).Fault(n, nil) == "" {
+		return n
+	}
+	return fallback
+}
+
 // CountsAttempts reports whether the queue counts delivery attempts.
 func (r *Rules) CountsAttempts() bool { return r.DeliveryLimit >= 0 || r.Retry.Any() }
+
+// CountsTimeouts reports whether a consumer timeout changes the counts of its message.
+func (r *Rules) CountsTimeouts() bool {
+	return r.Retry.Returned || r.TimeoutFails && r.CountsAttempts()
+}
 
 // Exhausted reports whether a number of failed attempts exceeds the delivery limit.
 func (r *Rules) Exhausted(failed uint32) bool {
 	return r.DeliveryLimit >= 0 && int64(failed) > r.DeliveryLimit
-}
-
-// retryPolicy selects the requeued messages that are delayed: those whose delivery failed, those that were
-// returned without a failure, or both. The delay is minMs per failed attempt, up to maxMs.
-type retryPolicy struct {
-	delayFailed, Returned bool
-	minMs, maxMs          int64
-}
-
-// retryOf returns the effective retry policy of q. It is disabled unless the minimum delay is positive.
-func retryOf(q *meta.Queue) (r retryPolicy) {
-	minMs := intSetting(q, RetryMin)
-	if minMs <= 0 {
-		return retryPolicy{}
-	}
-	kind, _ := q.EffectiveArgs().String(RetryType)
-	r.delayFailed = kind == "all" || kind == "failed"
-	r.Returned = kind == "all" || kind == "returned"
-	r.minMs, r.maxMs = min(minMs, queuearg.DurationMsMax), min(minMs, queuearg.DurationMsMax)
-	if n := intSetting(q, RetryMax); n > 0 {
-		r.maxMs = min(n, queuearg.DurationMsMax)
-	}
-	return r
-}
-
-func (r *retryPolicy) Any() bool { return r.delayFailed || r.Returned }
-
-// DelayMs returns the delay of a requeued message. attempts is the number of failed attempts so far, and
-// failed reports whether the latest one failed.
-func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
-	if failed && !r.delayFailed || !failed && !r.Returned {
-		return 0
-	}
-	n := max(1, int64(attempts))
-	if n > r.maxMs/r.minMs {
-		return r.maxMs
-	}
-	return r.minMs * n
 }
 
 // OnArrival returns the settings needed to route a message to q: its x-message-ttl (negative if unset),
@@ -132,19 +113,24 @@ func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, dedups bool) {
 	return MessageTTL(q), mayRefuse, dedups
 }
 
+// DeliveryTimeHeader returns the name of the queue's own header for the due times of messages, or "".
+func DeliveryTimeHeader(q *meta.Queue) string {
+	name, _ := q.EffectiveArgs().String(queuearg.DeliveryTimeHeader)
+	return name
+}
+
 // MessageTTL returns a queue's x-message-ttl, or a negative value if it is unset.
 func MessageTTL(q *meta.Queue) int64 { return intSetting(q, "x-message-ttl") }
 
 // Expires returns a queue's x-expires, or a negative value if it is unset.
 func Expires(q *meta.Queue) int64 { return intSetting(q, "x-expires") }
 
-// DeliveryRate returns a queue's limit of deliveries per second, or 0 if it has none. Older builds stored the
-// argument without checking it, so an invalid value is no limit.
+// DeliveryRate returns a queue's limit of deliveries per second, or 0 if it has none.
 func DeliveryRate(q *meta.Queue) int64 {
-	if n := intSetting(q, queuearg.DeliveryRate); n > 0 && !q.IsStream() && queuearg.Argument(queuearg.DeliveryRate).Fault(n, nil) == "" {
-		return n
+	if q.IsStream() {
+		return 0
 	}
-	return 0
+	return validSetting(q, queuearg.DeliveryRate, 0)
 }
 
 // SingleActive reports whether a queue has a single active consumer.
@@ -164,7 +150,8 @@ func AtomicTransactions(args mq.Table) bool {
 }
 
 // ConsumerTimeout returns how many milliseconds a consumer may hold a delivery; 0 means unlimited. The
-// argument of basic.consume overrides the queue's setting, which overrides defaultMs.
+// argument of basic.consume overrides the queue's setting, which overrides defaultMs. As in RabbitMQ, that applies only to
+// quorum queues, so that the workers of a classic one can hold a task until it is due.
 func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, defaultMs uint64) (ms uint64, err error) {
 	v, ok := spec.Args.Get(ConsumerTimeoutArg)
 	if ok {
@@ -177,6 +164,9 @@ func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, defaultMs uint64) (ms 
 	}
 	if queueMs := intSetting(q, ConsumerTimeoutArg); queueMs >= 0 {
 		return uint64(queueMs), nil
+	}
+	if q.Type() != "quorum" {
+		return 0, nil
 	}
 	return defaultMs, nil
 }

@@ -47,7 +47,7 @@ func TestRetryDelayGrowsWithFailures(t *testing.T) {
 			a = args(RetryType, "all", RetryMin, c.minMs)
 		}
 		r := RulesOf(&meta.Queue{Args: a}).Retry
-		if got := r.DelayMs(c.failed, true); got != c.want {
+		if got := r.DelayMs(Attempt{HasFailed: true, Failures: c.failed}, 0); got != c.want {
 			t.Errorf("%+v: DelayMs = %d", c, got)
 		}
 	}
@@ -59,7 +59,7 @@ func TestConsumerTimeoutPrecedence(t *testing.T) {
 		consumer, queue mq.Table
 		want            uint64
 	}{
-		{nil, nil, 7000}, {nil, args(ConsumerTimeoutArg, int32(0)), 0}, {nil, args(ConsumerTimeoutArg, int32(6000)), 6000},
+		{nil, args("x-queue-type", "quorum"), 7000}, {nil, nil, 0}, {nil, args(ConsumerTimeoutArg, int32(0)), 0}, {nil, args(ConsumerTimeoutArg, int32(6000)), 6000},
 		{args(ConsumerTimeoutArg, int32(5000)), args(ConsumerTimeoutArg, int32(6000)), 5000}, {args(ConsumerTimeoutArg, int32(5000)), nil, 5000},
 	} {
 		if got, err := ConsumerTimeout(&mq.ConsumeSpec{Args: c.consumer}, queue(c.queue), 7000); got != c.want || err != nil {

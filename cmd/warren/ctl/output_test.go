@@ -32,7 +32,7 @@ func sampleArguments(dir string) map[string]string {
 		"clear_password set_user_tags clear_permissions clear_topic_permissions list_user_permissions list_user_topic_permissions": "u",
 		"set_permissions set_permissions_globally set_topic_permissions":                                                           "u a b c",
 		"set_policy set_operator_policy preview_policy":                                                                            `p ^q '{"max-length":9}' --apply-to queues`, "clear_policy clear_operator_policy": "p",
-		"trace_route": "amq.topic k", "explain_access": "u q", "list_delayed_messages": "x", "set_vhost_limits": `{"max-queues":9}`,
+		"trace_route": "amq.topic k", "explain_access": "u q", "list_delayed_messages": "x", "list_scheduled_messages": "q", "set_vhost_limits": `{"max-queues":9}`,
 		"set_user_limits": `u {"max-channels":9}`, "clear_user_limits": "u all", "set_parameter": `vhost-limits limits {"max-queues":9}`,
 		"clear_parameter": "vhost-limits limits", "set_global_parameter": "g 1", "clear_global_parameter": "g",
 		"update_vhost_metadata": "v --tags a", "set_vhost_tags enable_vhost_deletion_protection disable_vhost_deletion_protection": "v",
@@ -52,6 +52,7 @@ func sampleArguments(dir string) map[string]string {
 
 // commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
 const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
+cancel_scheduled_message send_scheduled_message
 	delete_queue move_queue check_port_listener join_cluster reset force_reset restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset
 	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy accept_restore undo replay
 	withdraw_acceptance`

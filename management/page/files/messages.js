@@ -173,6 +173,7 @@ function retries(q) {
 
 /** The state of a message that is not ready. @param {Obj} m @returns {string} */
 function standing(m) {
+	if (m.state === 'scheduled') return t('due in {time}', { time: duration(Math.max(0, m.due - Date.now())) });
 	if (m.due > Date.now()) return t('next attempt in {time}', { time: duration(m.due - Date.now()) });
 	/** @type {Record<string, string>} */
 	const states = { unacknowledged: t('unacknowledged'), leaving: t('being removed'), waiting: t('waiting for a retry') };

@@ -83,7 +83,7 @@ func checkMixedObjects(r *nodetest.Node, ch *amqp091.Channel, createdAt time.Tim
 	if x == nil {
 		r.T.Fatal("the exchange is missing")
 	}
-	if all, err := r.Broker.NextDue(r.T.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(createdAt.Add(time.Hour)).Abs() > time.Minute {
+	if all, err := r.Broker.ListScheduled(r.T.Context(), r.Broker.View().InternalQueueOf(x.VHost, x.Name), ""); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(createdAt.Add(time.Hour)).Abs() > time.Minute {
 		r.T.Errorf("delayed messages = %+v, %v; want one that is due an hour after its publish", all, err)
 	}
 }

@@ -60,6 +60,7 @@ func apiCalls() []apiCall {
 		{"POST /api/warren/queues/{vhost}/{queue}/replay", `{"since":0,"to":"{first}.idle"}`, 200}, {"POST /api/warren/queues/{vhost}/{queue}/replay", `{"since":2,"until":1}`, 400},
 		{"GET /api/warren/waiting/{vhost}", "", 200}, {"DELETE /api/warren/waiting/{vhost}/{queue}", "", 200},
 		{"GET " + delayed, "", 200}, {"POST " + delayed + "/{position}/send", "", 204}, {"DELETE " + delayed + "/{position}", "", 204},
+		{"GET " + queue + "/scheduled", "", 200}, {"POST " + queue + "/scheduled/{position}/send", "", 204}, {"DELETE " + queue + "/scheduled/{position}", "", 204},
 		{"GET /api/warren/route", "vhost={vhost}&exchange={first}.y&routing_key=k&headers=%7B%7D", 200},
 		{"GET /api/warren/route", "vhost={vhost}&exchange=amq.direct", 200}, {"GET /api/warren/route", "vhost=none", 404},
 		{"GET /api/warren/map/{vhost}", "", 200}, {"GET /api/warren/map/{vhost}", "queue={first}.q", 200},
@@ -96,6 +97,7 @@ func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
 	d, b := openapitest.Load(t), startRolesFixture(t)
 	b.mustSend("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", primaryScope()), // a second delayed message: one is sent, one deleted
 		`{"routing_key":"k","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
+	b.mustSend("POST", b.expand("/api/exchanges/{vhost}/{first}.y/publish", primaryScope()), scheduledPublish) // likewise
 	untested := d.Operations()
 	for _, c := range apiCalls() {
 		o := d.Operation(c.pattern)

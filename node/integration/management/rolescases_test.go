@@ -139,6 +139,7 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.canUseObjects, input: `{"set":{"x-queue-version":2}}`, status: 200}, "POST "+queue+"change")
 	all.add(expectation{needs: persona.canUseObjects}, "POST "+queue+"finish-change")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
+	all.add(expectation{needs: persona.canUseObjects}, "GET "+queue+"scheduled", "DELETE "+queue+"scheduled/{position}", "POST "+queue+"scheduled/{position}/send")
 	for _, to := range []string{`{"queue":"{first}.idle"}`, `{"exchange":"{first}.y"}`} {
 		all.add(expectation{needs: persona.canUseObjects, input: `{"search":"no such text","to":` + to + `}`, status: 200}, "POST "+queue+"moves")
 	}
@@ -240,6 +241,7 @@ func (all expectations) addCommands() {
 // adminOnlyCommands are refused to every other role.
 const adminOnlyCommands = `
 add_user add_vhost allow_join authenticate_user await_online_nodes await_online_quorum_plus_one await_startup backup cancel_delayed_message
+cancel_scheduled_message list_scheduled_messages send_scheduled_message
 cancel_move change_password check_if_node_is_quorum_critical clear_global_parameter clear_old_password clear_operator_policy clear_parameter
 clear_password clear_user_limits close_all_connections close_all_user_connections close_connection cluster_status delete_queue delete_user
 delete_vhost disable_vhost_deletion_protection drain enable_vhost_deletion_protection environment explain_access export_definitions force_gc

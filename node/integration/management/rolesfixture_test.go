@@ -184,7 +184,7 @@ const scopeDefinitions = `{
 	{"vhost": "{vhost}", "source": "{first}.y", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
 	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
 
-// populate creates whatever a scope lacks: its definitions, a message, a delayed message, a move, an
+// populate creates whatever a scope lacks: its definitions, a message of each kind, a move, an
 // entry of the trash, an acceptance, and a client with a consumer.
 func (b *rolesFixture) populate(p scope) {
 	b.T.Helper()
@@ -198,10 +198,13 @@ func (b *rolesFixture) populate(p scope) {
 	nodetest.Await(b.T, "the links to fail", func() bool { // so that their errors are recorded
 		return strings.Count(must("GET", "/api/warren/links/{vhost}?columns=state", ""), api.LinkTerminated) == 2
 	})
-	if b.firstPosition(p, false) == "" {
+	if b.firstPosition(p, queuedMessages) == "" {
 		must("POST", "/api/exchanges/{vhost}/{first}.y/publish", `{"routing_key":"k","properties":{},"payload":"{first}.text","payload_encoding":"string"}`)
 	}
-	if b.firstPosition(p, true) == "" {
+	if b.firstPosition(p, scheduledMessages) == "" {
+		must("POST", "/api/exchanges/{vhost}/{first}.y/publish", scheduledPublish)
+	}
+	if b.firstPosition(p, delayedMessages) == "" {
 		must("POST", "/api/exchanges/{vhost}/{first}.x/publish", `{"routing_key":"{first}.key","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	}
 	if b.moves[p.firstPrefix] == "" {
@@ -265,12 +268,29 @@ func (b *rolesFixture) decode(text string, into any) {
 	}
 }
 
-// firstPosition returns the position of a scope's first message or delayed message, or "" if it has none.
-func (b *rolesFixture) firstPosition(p scope, delayed bool) string {
-	path := "/api/warren/queues/" + p.vhost + "/" + p.firstPrefix + ".q/messages"
-	if delayed {
-		path = "/api/warren/delayed/" + p.vhost + "/" + p.firstPrefix + ".x"
+// The lists of a scope's messages.
+const (
+	queuedMessages    = "/api/warren/queues/{vhost}/{first}.q/messages"
+	scheduledMessages = "/api/warren/queues/{vhost}/{first}.q/scheduled"
+	delayedMessages   = "/api/warren/delayed/{vhost}/{first}.x"
+)
+
+const scheduledPublish = `{"routing_key":"k","properties":{"headers":{"x-opt-delivery-time":"2200-01-01T00:00Z"}},"payload":"","payload_encoding":"string"}`
+
+// listOf returns the list whose positions a path takes.
+func listOf(path string) string {
+	switch {
+	case strings.Contains(path, "/delayed/"):
+		return delayedMessages
+	case strings.Contains(path, "/scheduled/"):
+		return scheduledMessages
 	}
+	return queuedMessages
+}
+
+// firstPosition returns the position of the first message in one of a scope's lists, or "" if it has none.
+func (b *rolesFixture) firstPosition(p scope, list string) string {
+	path := strings.NewReplacer("{vhost}", p.vhost, "{first}", p.firstPrefix).Replace(list)
 	var page struct {
 		Items []struct {
 			Position json.Number
@@ -279,7 +299,7 @@ func (b *rolesFixture) firstPosition(p scope, delayed bool) string {
 	}
 	b.decode(b.send("guest", "GET", path, "").body, &page)
 	for _, m := range page.Items {
-		if m.State != "leaving" {
+		if m.State != "leaving" && m.State != "scheduled" {
 			return m.Position.String()
 		}
 	}
@@ -312,7 +332,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 	}
 	connection := connectionName(b.clients[p.firstPrefix])
 	if strings.Contains(text, "{position}") {
-		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.firstPosition(p, strings.Contains(text, "/delayed/")), "1"))
+		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.firstPosition(p, listOf(text)), "1"))
 	}
 	_, port, _ := strings.Cut(b.AMQP, ":")
 	return strings.NewReplacer(
@@ -340,7 +360,7 @@ func (b *rolesFixture) snapshotState() string {
 	clientName := regexp.MustCompile(`[\d.:]+ -> [\d.:]+`) // the connection of a link that retries comes and goes
 	parts = append(parts, clientName.FindAllString(b.mustSend("GET", "/api/connections?columns=name", ""), -1)...)
 	for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
-		parts = append(parts, b.firstPosition(p, false), b.firstPosition(p, true))
+		parts = append(parts, b.firstPosition(p, queuedMessages), b.firstPosition(p, scheduledMessages), b.firstPosition(p, delayedMessages))
 	}
 	return strings.Join(parts, "\n")
 }

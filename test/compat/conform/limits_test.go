@@ -105,7 +105,7 @@ func TestZeroMessageTTLDropsWithoutConsumer(t *testing.T) {
 	c.awaitEmpty(q)
 }
 
-func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
+func TestTTLBehindAMessageThatLivesLonger(t *testing.T) {
 	c := newFixture(t, ttlSource)
 	q, marker := c.queue("q", nil), c.queue("marker", nil)
 	ch := c.channel()
@@ -113,7 +113,7 @@ func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
 	ch.send("", q, expiringMessage("short", "50"))
 	ch.send("", marker, expiringMessage("m", "300"))
 	c.awaitEmpty(marker)
-	equal(t, "queue depth", ch.readyCount(q), 2)
+	equal(t, "queue depth", ch.readyCount(q), expectedForBroker(t, 2, 1, "a message expires on time, and not only at the head"))
 	equal(t, "first", string(ch.getAutoAck(q).Body), "forever")
 	c.awaitEmpty(q)
 }

@@ -54,9 +54,9 @@ def message_that_fits_only_a_consumer(now: Situation) -> set[str]:
     return (now.published() | now.dead_lettered().keys()) & now.having("x-overflow") & small & now.consumed
 
 
-@DIVERGENCES.row("expiry with priorities")
-def expiry_with_priorities(now: Situation) -> set[str]:
-    return now.touched() & now.expiring & now.having("x-max-priority")
+@DIVERGENCES.row("a message that expires behind one that lives longer")
+def expiry_behind_the_head(now: Situation) -> set[str]:
+    return now.touched() & now.expiring
 
 
 @DIVERGENCES.row("an expired message in a full queue")

@@ -13,6 +13,7 @@ README = pages.sections(cluster.ROOT / "README.md")
 TUTORIAL = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.md")
 DEAD_LETTERS = pages.sections(cluster.ROOT / "docs" / "develop" / "dead-letters.md")
 DELAYS = pages.sections(cluster.ROOT / "docs" / "develop" / "delays.md")
+JOBS = pages.sections(cluster.ROOT / "docs" / "develop" / "jobs.md")
 WORK_QUEUES = pages.sections(cluster.ROOT / "docs" / "develop" / "work-queues.md")
 CHINESE = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.zh.md")
 
@@ -58,6 +59,10 @@ def test_the_retry_loop_with_a_ttl_queue_prints_what_it_shows(machine):
 @pytest.mark.parametrize("recipe", list(DELAYS))
 def test_the_delay_recipes_print_what_they_show(machine, recipe):
     machine.follow(DELAYS[recipe])
+
+
+def test_the_job_system_prints_what_it_shows(machine):
+    machine.follow(JOBS["A job system in one program"])
 
 
 @pytest.mark.parametrize("feature", list(WORK_QUEUES))

@@ -21,7 +21,7 @@
 // outcome; see testdata/mutant.go.txt. Edits are applied in the order of the names. Several faults can edit
 // the same place if each repeats the old text in its new text. Identical edits are applied once.
 //
-// A name that begins with amqp10-, change-, clock-, handover-, link-, mqtt-, promise-, standby-, stream- or undo- selects that workload
+// A name that begins with amqp10-, change-, clock-, handover-, job-, link-, mqtt-, promise-, standby-, stream- or undo- selects that workload
 // for the search. One that begins with ack-, delay-, move- or reserve- selects the interruptions, and block- or paging- the blocks.
 package main
 

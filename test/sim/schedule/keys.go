@@ -18,7 +18,7 @@ func (g *generator) addKeyOrder(w *queueops.Workload, setUpSteps int) {
 	if !g.chance(0.25) {
 		return
 	}
-	g.Clusters[0].Limits.LookAheadMessages = pick(g, 0, 0, 0, 1, 3, 8)
+	g.Clusters[0].Limits.LookAheadKeys = pick(g, 0, 0, 0, 1, 3, 8)
 	if g.chance(0.7) {
 		w.OrderByKey(g.rnd, StepsOf[*queueops.Step](g.Schedule))
 		return

@@ -9,6 +9,7 @@ import (
 
 	"warren/internal/tuning"
 	"warren/test/harness/fault"
+	jobops "warren/test/sim/job/ops"
 	linkops "warren/test/sim/link/ops"
 	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
@@ -28,6 +29,7 @@ const (
 	MQTT    Workload = "mqtt"
 	Standby Workload = "standby"
 	Undo    Workload = "undo"
+	Job     Workload = "job"
 )
 
 // Schedule is the input of one run. Each program has its own vhost. All programs share the clusters and the faults.
@@ -54,6 +56,7 @@ type Schedule struct {
 	MQTT    []mqttops.Program   `json:",omitempty"`
 	Standby *standbyops.Program `json:",omitempty"`
 	Undo    []undoops.Program   `json:",omitempty"`
+	Jobs    []jobops.Program    `json:",omitempty"`
 
 	Steps []Step `json:"-"`
 }
@@ -123,6 +126,8 @@ func (s *Schedule) ProgramOf(step Step) Program {
 		return Program{Workload: Standby}
 	case *undoops.Step:
 		return Program{Undo, step.Program}
+	case *jobops.Step:
+		return Program{Job, step.Program}
 	}
 	return Program{}
 }
@@ -146,6 +151,9 @@ func (s *Schedule) Workloads() (workloads []Workload) {
 	}
 	if len(s.Undo) > 0 {
 		workloads = append(workloads, Undo)
+	}
+	if len(s.Jobs) > 0 {
+		workloads = append(workloads, Job)
 	}
 	return workloads
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 
+	jobops "warren/test/sim/job/ops"
 	linkops "warren/test/sim/link/ops"
 	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
@@ -93,7 +94,7 @@ func parseHeader(line []byte) (*Schedule, error) {
 	}
 	switch {
 	case len(s.Workloads()) == 0:
-		return nil, errors.New("there are no Clients, Streams, Programs, MQTT, Standby or Undo")
+		return nil, errors.New("there are no Clients, Streams, Programs, MQTT, Standby, Undo or Jobs")
 	case s.Standby != nil && (len(s.Clusters) != 2 || len(s.Workloads()) > 1):
 		return nil, errors.New("a standby needs two Clusters, and no other workload")
 	case len(s.Clusters) == 0 || len(s.Links) > 0 && len(s.Clusters) != 2:
@@ -127,6 +128,8 @@ func (s *Schedule) parseStep(line []byte) (Step, error) {
 		step = new(standbyops.Step)
 	case workload == Undo:
 		step = new(undoops.Step)
+	case workload == Job:
+		step = new(jobops.Step)
 	default:
 		return nil, fmt.Errorf("there is no workload %q", workload)
 	}
@@ -164,6 +167,8 @@ func (s *Schedule) validate(step Step) error {
 		return checkIndex("side", step.Side, len(s.Clusters))
 	case *undoops.Step:
 		return checkIndex("program", step.Program, len(s.Undo))
+	case *jobops.Step:
+		return checkIndex("program", step.Program, len(s.Jobs))
 	case *Fault:
 		if step.Op == Impair && len(s.Clusters) != 2 {
 			return errors.New("impair needs two clusters")

@@ -30,6 +30,7 @@ var (
 	Block        = Workload{Test: "TestBlockSchedules", Name: "blocks", Generate: schedule.Blocks, faultPrefixes: "block- paging-", all: 60}
 	Change       = Workload{Test: "TestChangeSchedules", Name: "changes", Generate: schedule.WithChanges, faultPrefixes: "change-", all: 60}
 	Undo         = Workload{Test: "TestUndoSchedules", Name: "undo", Generate: schedule.WithUndo, faultPrefixes: "undo-", all: 100}
+	Job          = Workload{Test: "TestJobSchedules", Name: "jobs", Generate: schedule.WithJobs, faultPrefixes: "job-", all: 100}
 	Clock        = Workload{Test: "TestClockSchedules", Name: "clocks", Generate: schedule.Clocks, faultPrefixes: "clock-", all: 100}
 	Link         = Workload{Test: "TestLinkSchedules", Name: "links", Generate: links, faultPrefixes: "link-", all: 56}
 	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", Generate: schedule.WithMQTT, faultPrefixes: "mqtt-", all: 50}
@@ -41,7 +42,7 @@ func links(seed uint64) *schedule.Schedule { return schedule.Generate(seed, sche
 
 // Workloads returns all workloads.
 func Workloads() []Workload {
-	return []Workload{Queue, AMQP10, Promises, Handover, Interruption, Block, Change, Undo, Clock, Link, MQTT, Stream, Standby}
+	return []Workload{Queue, AMQP10, Promises, Handover, Interruption, Block, Change, Undo, Job, Clock, Link, MQTT, Stream, Standby}
 }
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.

@@ -83,6 +83,7 @@ export default {
 	'Continue search': '继续搜索',
 	'being removed': '正在移除',
 	'waiting for a retry': '等待重试',
+	'due in {time}': '{time}后到期',
 	'Dead-lettered': '已成为死信',
 	'Timestamp': '时间戳',
 	'{reason} in {queue}': '{queue}：{reason}',

@@ -135,7 +135,7 @@ func (q *queue) deliver(m *message, r *history.Request) bool {
 	return true
 }
 
-// get fetches the first deliverable message. It may skip one whose key has only just been settled.
+// get fetches the first deliverable message. In a keyed queue, that is the one of any key, because they take turns.
 func (q *queue) get(r *history.Request) {
 	next := q.deliverable()
 	if len(next) == 0 || q.paused {
@@ -148,7 +148,7 @@ func (q *queue) get(r *history.Request) {
 		if q.deliver(m, r) {
 			return
 		}
-		if r.From >= m.keyBusyUntil {
+		if !q.has("x-group-header") {
 			break
 		}
 	}

@@ -38,8 +38,6 @@ type message struct {
 	lateSettlement ops.Settlement      // applies if the current delivery times out too
 
 	delivered, expired, awaitsRetry bool
-	// keyBusyUntil is the time by which the settlement of its key's previous message is replicated.
-	keyBusyUntil history.Time
 }
 
 // args returns the arguments of a queue, including those of its policy.
@@ -167,9 +165,9 @@ func (b *broker) settleQueues() {
 // work makes one change, and reports whether there was one.
 func (q *queue) work() bool {
 	ready := q.ready()
-	switch {
-	case len(ready) > 0 && ready[0].expired:
-		q.deadLetter(ready[0], "expired")
+	switch expired := slices.IndexFunc(ready, func(m *message) bool { return m.expired }); {
+	case expired >= 0:
+		q.deadLetter(ready[expired], "expired")
 	case q.deliverNext(), q.admitFromLine():
 	case !q.has("x-overflow") && q.exceedsLimit(ready...):
 		q.deadLetter(ready[0], "maxlen")

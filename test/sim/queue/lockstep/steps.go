@@ -202,11 +202,6 @@ func (b *broker) settle(d *history.Delivery) {
 }
 
 func (q *queue) applySettlement(m *message, settlement ops.Settlement) {
-	for _, later := range q.messages[slices.Index(q.messages, m)+1:] {
-		if m.Groups != "" && later.Groups == m.Groups {
-			later.keyBusyUntil = q.current.To
-		}
-	}
 	switch settlement {
 	case ops.Ack:
 		q.remove(m, "acknowledged")

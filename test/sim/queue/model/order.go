@@ -83,6 +83,10 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 		return nil // see checkKeys
 	}
 	for _, later := range orderedStays {
+		if later.message.Groups != "" && m.mayBeKeyed(w.name) { // keys take turns
+			continue
+		}
+
 		ranksDiffer := func(x setting) bool { return x.level(w.message) != x.level(later.message) }
 		for _, d := range m.deliveries[later.location] {
 			if !d.precedes(w.next) || !m.entersBefore(w.stay, later) || m.mayBeRequeuedUnsent(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
