@@ -142,6 +142,7 @@ func (j *Journal) checkOrder(unorderedQueues map[string]bool) {
 	type publisher struct {
 		name     string
 		priority uint8
+		ttl      time.Duration // a message with a shorter one is dead-lettered sooner
 	}
 	type session struct {
 		publisher
@@ -153,7 +154,7 @@ func (j *Journal) checkOrder(unorderedQueues map[string]bool) {
 			if m.Publisher == "" || unorderedQueues[m.Queue] {
 				continue
 			}
-			publisherKey := publisher{m.Publisher, m.Priority}
+			publisherKey := publisher{m.Publisher, m.Priority, m.Delay}
 			sessionKey := session{publisherKey, m.Session}
 			previous := lastBySession[sessionKey]
 			lastBySession[sessionKey] = m
