@@ -17,7 +17,7 @@ const ExplicitPriority uint8 = 4
 const Refusable uint8 = 8
 
 // Scheduled flags a message whose headers a leader must read before it publishes a scheduled one. It is only a hint, because
-// older builds have set this bit in other messages.
+// stored messages of level 29 have this bit for another reason.
 const Scheduled uint8 = 16
 
 // WaitsInLine flags a handover whose source waits in line if a queue refuses it. Only the leader's decision depends

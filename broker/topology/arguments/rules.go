@@ -83,7 +83,7 @@ func intSetting(q *meta.Queue, key string) int64 {
 	return -1
 }
 
-// validSetting is intSetting for an argument that older builds stored without checking it.
+// validSetting is intSetting for an argument whose stored value may be invalid, because a queue stores unknown ones unchecked.
 func validSetting(q *meta.Queue, key string, fallback int64) int64 {
 	if n := intSetting(q, key); n >= 0 && queuearg.Argument(key).Fault(n, nil) == "" {
 		return n
