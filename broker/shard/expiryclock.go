@@ -57,7 +57,8 @@ func (ex *expiries) updateClock(q *leaderQueue, st *queue.Queue, nowMs int64) {
 
 	_, hasReady := q.dispatcher.First(st)
 	_, awaitsMarks := q.dispatcher.Awaited(st, q.marks.limit(st))
-	if hasReady && (awaitsMarks || q.awaitsReturn(st)) {
+	hasClient := q.dispatcher.Capacity() > 0 || len(ex.l.requests.list(q.id, getRequest)) > 0
+	if hasReady && hasClient && (awaitsMarks || q.awaitsReturn(st)) {
 		ex.stopClock(q, nowMs)
 	} else {
 		q.expiry.clock = expiryClock{}

@@ -2,6 +2,7 @@ package lockstep
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -116,7 +117,8 @@ func (q *queue) enqueue(m *message) {
 		ttl = min(ttl, time.Duration(m.TTLMs)*time.Millisecond)
 	}
 	if ttl != history.Never {
-		q.after(q.current.From+ttl, 0, "expiry", func() bool { return q.contains(m) }, func() { m.expired = true })
+		// Only messages with the same TTL expire in a known order.
+		q.after(q.current.From+ttl, 0, fmt.Sprint("expiry after ", ttl), func() bool { return q.contains(m) }, func() { m.expired = true })
 	}
 }
 

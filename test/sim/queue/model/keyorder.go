@@ -16,6 +16,11 @@ func (m *model) mayBeKeyed(queue string) bool {
 	return m.mayHaveSetting(queue, allTime(), hasArgument("x-group-header"))
 }
 
+// mayTakeTurns reports whether two messages of a queue may have different keys, so that either can be delivered first.
+func (m *model) mayTakeTurns(a, b *stay) bool {
+	return a.message.Groups != b.message.Groups && m.mayBeKeyed(a.name)
+}
+
 func (m *model) mustBeKeyed(queue string, during span) bool {
 	return m.queues[queue].mustExist(during) && !m.mayHaveSetting(queue, during, func(x setting) bool { return x.Table["x-group-header"] == nil })
 }

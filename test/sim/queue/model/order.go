@@ -83,7 +83,7 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 		return nil // see checkKeys
 	}
 	for _, later := range orderedStays {
-		if later.message.Groups != "" && m.mayBeKeyed(w.name) { // keys take turns
+		if m.mayTakeTurns(w.stay, later) {
 			continue
 		}
 

@@ -39,6 +39,10 @@ func (m *model) firstMiss(s *stay) timestamp {
 		if later.parent != nil || !m.hasSingleCopy(later.location) || !m.entersBefore(s, later) || hasPriorities && later.message.Priority != s.message.Priority {
 			continue
 		}
+		if m.mayTakeTurns(s, later) {
+			continue
+		}
+
 		for _, d := range m.deliveries[later.location] {
 			if d.Consumer == nil && d.Request.From > availableAt {
 				first = min(first, d.At)
