@@ -36,7 +36,7 @@ const (
 	Committed                      // the messages of atomic transactions wait for their destination
 	Published                      // wills or QoS 2 messages of MQTT wait for their destination
 	Imbalanced                     // one consumer works through a backlog of its own, while others wait
-	Scheduled                      // consumers keep tasks until they are due, which is no fault
+	AwaitingETA                    // consumers keep tasks until they are due, which is no fault
 	TimedOut                       // consumers have settled nothing since a delivery timed out
 	Due                            // scheduled messages are due, and wait for room in their queue
 )
@@ -114,16 +114,16 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 		if q == nil {
 			continue
 		}
-		isScheduled := func(seq mq.Seq) bool { return q.rec.Role == meta.ClientQueue && st.isScheduled(id, seq) }
-		idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs(), isScheduled)
+		awaitsETA := func(seq mq.Seq) bool { return q.rec.Role == meta.ClientQueue && st.awaitsETA(id, seq) }
+		idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs(), awaitsETA)
 		switch {
 		case idle.Holders > 0:
 			x := q.newStall(Held, idle.Messages, idle.LongestMs)
 			x.Consumers, x.Holder = idle.Holders, idle.Longest
 			all = append(all, x)
-		case isScheduled(st.findOldest(id)):
+		case awaitsETA(st.findOldest(id)):
 			delete(st.imbalances, id)
-			all = append(all, q.newStall(Scheduled, 0, 0))
+			all = append(all, q.newStall(AwaitingETA, 0, 0))
 		default:
 			all = st.appendImbalanced(all, q, termMs)
 		}
@@ -162,9 +162,9 @@ func (st *stalls) findOldest(id mq.QueueID) mq.Seq {
 	return oldest
 }
 
-// isScheduled reports whether a message is a task that is not overdue. Celery's workers keep such a task unacknowledged
+// awaitsETA reports whether a message is a task that is not overdue. Celery's workers keep such a task unacknowledged
 // until the time in its header. The result is false for a message that is only on disk.
-func (st *stalls) isScheduled(id mq.QueueID, seq mq.Seq) bool {
+func (st *stalls) awaitsETA(id mq.QueueID, seq mq.Seq) bool {
 	const header = "eta"
 	content, inMemory := st.bodies.Inspect(uint64(id), uint64(seq))
 	if !inMemory || !format.MayContain(content, header) {
@@ -192,7 +192,7 @@ func (st *stalls) appendImbalanced(all []Stall, q *leaderQueue, termMs int64) []
 	}
 	st.imbalances[q.id] = run
 
-	// The messages of a fast consumer are young, however many it holds. One that keeps scheduled tasks until they are
+	// The messages of a fast consumer are young, however many it holds. One that keeps tasks until they are
 	// due does not work on the oldest.
 	enqueuedMs, _ := st.enqueueTimes.At(q.id, oldest)
 	forMs := min(termMs-run.firstMs, st.nowMs()-enqueuedMs)

@@ -41,7 +41,7 @@ const (
 	StallImbalance   StallKind = "imbalance"    // one consumer works through a backlog of its own, while others wait
 	StallTimedOut    StallKind = "timed_out"    // consumers have settled nothing since a delivery timed out
 	StallDue         StallKind = "due"          // scheduled messages are due, and wait for room in their queue
-	StallScheduled   StallKind = "scheduled"    // consumers keep tasks until they are due, which is no fault
+	StallAwaitingETA StallKind = "scheduled"    // consumers keep tasks until they are due, which is no fault
 )
 
 // Stall is work of one queue that makes no progress. The queue may have been deleted.

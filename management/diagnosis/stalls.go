@@ -108,7 +108,7 @@ func (s *State) stallFindings() (findings []Finding) {
 
 // awaitsScheduledTasks reports whether a queue's backlog consists of tasks that its consumers keep until they are due.
 func (s *State) awaitsScheduledTasks(q *Queue) bool {
-	isScheduled := func(x api.Stall) bool { return x.Kind == api.StallScheduled && q.Name == Name{x.VHost, x.Name} }
+	isScheduled := func(x api.Stall) bool { return x.Kind == api.StallAwaitingETA && q.Name == Name{x.VHost, x.Name} }
 	return q.Ready < backlogMin && slices.ContainsFunc(s.Stalls, isScheduled)
 }
 

@@ -22,7 +22,7 @@ var stallKinds = map[shard.StallKind]api.StallKind{
 	shard.Held: api.StallHeld, shard.DeadLetters: api.StallDeadLetters, shard.Delayed: api.StallDelayed, shard.Moved: api.StallMoved,
 	shard.KeyHeld: api.StallKeyHeld, shard.LookAheadFull: api.StallLookAhead,
 	shard.Committed: api.StallCommitted, shard.Published: api.StallMQTT, shard.Imbalanced: api.StallImbalance,
-	shard.Scheduled: api.StallScheduled, shard.TimedOut: api.StallTimedOut, shard.Due: api.StallDue,
+	shard.AwaitingETA: api.StallAwaitingETA, shard.TimedOut: api.StallTimedOut, shard.Due: api.StallDue,
 }
 
 // stalls returns the work of this node's queues that makes no progress, and the number of omitted stalls.
