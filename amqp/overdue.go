@@ -10,15 +10,13 @@ import (
 // channel-wide count spans queues, so the channel does the same for it.
 //
 // Deliveries that stay unsettled for too long lose their places, so that the channel does not stop for good. Once they
-// have stopped it stopsMax times, later ones keep none, until the client settles one late.
-
-const stopsMax = 2
+// have stopped it, later ones keep none, until the client settles one late.
 
 // overduePlaces counts a channel's deliveries that have timed out, and that the client may still be working on.
 type overduePlaces struct {
 	count          int
 	byConsumer     map[mq.ConsumerID]int
-	stops          int // how often forgotten deliveries have filled the count since the last late settlement
+	isForgetful    bool // forgotten deliveries have filled the count since the last late settlement
 	forgottenAfter time.Duration
 	timer          *time.Timer // frees the places; nil unless count is positive
 }
@@ -37,7 +35,7 @@ func (state *deliveryState) placesTakenBy(id mq.ConsumerID) int {
 func (o *writeQueue) keepOverduePlaces(c *consumer, deliveries int, forgottenAfter time.Duration) {
 	state := &c.ch.deliveries
 	overdue := &state.overdue
-	if state.globalPrefetch == 0 || overdue.stops >= stopsMax || deliveries == 0 || forgottenAfter == 0 {
+	if state.globalPrefetch == 0 || overdue.isForgetful || deliveries == 0 || forgottenAfter == 0 {
 		return
 	}
 
@@ -63,7 +61,7 @@ func (o *writeQueue) freeOverduePlaces(state *deliveryState, late []mq.Held) {
 			overdue.count--
 		}
 	}
-	overdue.stops = 0
+	overdue.isForgetful = false
 
 	o.restartOverdueTimer(state)
 	o.releaseParked(state)
@@ -88,11 +86,7 @@ func (o *writeQueue) restartOverdueTimer(state *deliveryState) {
 }
 
 func (o *writeQueue) forgetOverdue(state *deliveryState) {
-	stops := state.overdue.stops
-	if state.overdue.count >= state.globalPrefetch {
-		stops++
-	}
-	state.overdue = overduePlaces{stops: stops}
+	state.overdue = overduePlaces{isForgetful: state.overdue.count >= state.globalPrefetch}
 	o.releaseParked(state)
 }
 

@@ -32,11 +32,8 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	h.heldMax = q.heldMax
-	h.setPrefetch(c.Prefetch)
-	h.lastTimeout, h.attachedAt = 0, q.now
-	if c.TimedOut && c.Timeout > 0 {
-		h.beginProbation(q.now)
-	} else {
+	h.probation.lastNews, h.probation.lastTimeout = q.now, 0
+	if c.Timeout == 0 {
 		h.endProbation()
 	}
 	q.addToTotals(i)
@@ -78,7 +75,7 @@ func (q *Queue) SetPrefetch(k Key, prefetch uint32) {
 	if !ok || !q.holders[i].attached {
 		return
 	}
-	q.holders[i].setPrefetch(prefetch)
+	q.holders[i].Prefetch = prefetch
 	q.updateRing(i)
 }
 
@@ -88,7 +85,7 @@ func (q *Queue) SetTimeout(k Key, timeout uint32) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].Timeout = timeout
 	}
-	if timeout == 0 && q.NeedsReviews() {
+	if timeout == 0 && q.HasProbation() {
 		q.changeProbation(k, (*holder).endProbation)
 	}
 }
@@ -140,15 +137,10 @@ func (q *Queue) addToTotals(i int32) {
 	if h.Exclusive {
 		q.exclusiveHolder = i
 	}
-	if h.probation.active {
+	if h.isOnProbation() {
 		q.nOnProbation++
 	}
-	if h.Overdue > 0 {
-		q.nWithOverdue++
-	}
-	if h.TimedOut {
-		q.nTimedOut++
-	} else if q.singleActive {
+	if q.singleActive && !h.TimedOut {
 		q.standby.add(h, i)
 	}
 }
@@ -158,14 +150,8 @@ func (q *Queue) removeFromTotals(i int32) {
 	if q.exclusiveHolder == i {
 		q.exclusiveHolder = noHolder
 	}
-	if h.probation.active {
+	if h.isOnProbation() {
 		q.nOnProbation--
-	}
-	if h.Overdue > 0 {
-		q.nWithOverdue--
-	}
-	if h.TimedOut {
-		q.nTimedOut--
 	}
 	q.standby.remove(h)
 }

@@ -85,11 +85,7 @@ type holder struct {
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
-	probation        probation
-	lastTimeout      uint32 // the time of its latest timeout since it was attached, or 0
-	unpausedPrefetch uint32 // its latest Prefetch other than mq.NoCredit
-	attachedAt       uint32 // the time of its latest Attach
-	forgetful        forgetfulness
+	probation probation
 
 	heldSeqs      heldList
 	countedCredit int // its contribution to Queue.credit
@@ -115,10 +111,10 @@ func (h *holder) prefetchLeft() int {
 	if h.NoAck {
 		return math.MaxInt
 	}
-	if h.TimedOut {
-		return min(h.placesAfterTimeout(h.prefetchLimit()), h.placesInCount())
+	if h.isOnProbation() {
+		return min(h.prefetchLimit()-h.nUnsettled, h.placesOnProbation())
 	}
-	return min(h.prefetchLimit()-h.nUnsettled, h.placesInCount())
+	return h.prefetchLimit() - h.nUnsettled
 }
 
 func (h *holder) prefetchLimit() int {
@@ -151,7 +147,7 @@ func (q *Queue) findLevel(priority int64) (at int, found bool) {
 // after every change of credit.
 func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
-	h.probation.isLastResort, h.probation.keepsOrder = q.allTimedOut, q.singleActive
+	h.probation.keepsOrder = q.singleActive
 	canReceive, level := h.canReceive(), h.level()
 	if h.inRing && (!canReceive || level != h.ringLevel) {
 		q.removeFromRing(i)
@@ -227,7 +223,6 @@ func (q *Queue) AwaitsSuccessor() bool {
 
 // consumersChanged must be called when consumers have been attached or detached, or their probation has changed.
 func (q *Queue) consumersChanged() {
-	q.updateLastResort()
 	if q.singleActive {
 		q.electActive()
 	}

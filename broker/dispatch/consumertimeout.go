@@ -48,9 +48,6 @@ func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pendi
 			next, pending = minDeadline(next, pending, uint64(q.now)+1)
 		default:
 			k := h.Key // requeueing its last seq may free the holder
-			if s&flagMaybeDelivered == 0 {
-				h.forgetful.timedOutNew = true
-			}
 			q.markOverdue(seq, h)
 			q.requeueHeld(seq, s)
 			onRequeue(k, seq)

@@ -73,8 +73,13 @@ func TestConsumerOnProbationHasCredit(t *testing.T) {
 	q.SetTime(1)
 	attach(t, q, Consumer{Key: key(1, 1), Timeout: 10, Prefetch: 10})
 	q.RecordTimeout(key(1, 1), 1)
+	if q.Credit() != 1 {
+		t.Errorf("Credit() = %d, want 1", q.Credit())
+	}
+
+	q.RecordResponse(key(1, 1), Response{Overdue: 1})
 	if q.Credit() != 9 {
-		t.Errorf("Credit() = %d, want 9", q.Credit())
+		t.Errorf("after a settlement in time, Credit() = %d, want 9", q.Credit())
 	}
 }
 
@@ -101,14 +106,14 @@ func TestOverdueDeliveryKeepsItsPlaceUnderANewLeader(t *testing.T) {
 	}
 }
 
-// reviewAt makes a review while messages wait, and returns the consumers' credit.
+// reviewAt makes a review, and returns the consumers' credit.
 func reviewAt(q *Queue, now uint32) int {
 	q.SetTime(now)
-	q.ReviewProbations(true)
+	q.ReviewProbations()
 	return q.Credit()
 }
 
-func TestOldForgottenDeliveryDoesNotExcuseANewOne(t *testing.T) {
+func TestDeliveriesAreForgottenTenTimeoutsAfterTheLatest(t *testing.T) {
 	q, k := New(false), key(1, 1)
 	q.SetTime(1)
 	attach(t, q, Consumer{Key: k, Timeout: 10, Prefetch: 2, Overdue: 1})
@@ -117,6 +122,16 @@ func TestOldForgottenDeliveryDoesNotExcuseANewOne(t *testing.T) {
 
 	if early, late := reviewAt(q, 1099), reviewAt(q, 1100); early != 0 || late == 0 {
 		t.Errorf("the credit is %d before ten timeouts have passed, and then %d", early, late)
+	}
+}
+
+func TestOverdueDeliveryKeepsItsPlaceWhileAnotherConsumerWorks(t *testing.T) {
+	q := New(false)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: key(1, 1), Timeout: 10, Prefetch: 1, TimedOut: true, Overdue: 1}, Consumer{Key: key(1, 2), Timeout: 10, Prefetch: 5})
+
+	if credit := reviewAt(q, 1000); credit != 5 {
+		t.Errorf("the credit is %d, want only the 5 of the other consumer", credit)
 	}
 }
 

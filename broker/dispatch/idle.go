@@ -30,7 +30,7 @@ func (q *Queue) ObserveHolders(nowMs, minMs int64, isScheduled func(mq.Seq) bool
 func (q *Queue) ObserveTimedOut(nowMs, minMs int64) (silent IdleHolders) {
 	for i := range q.holders {
 		switch h := &q.holders[i]; {
-		case !h.attached || !h.TimedOut || h.probation.settlesLate:
+		case !h.attached || !h.TimedOut:
 			h.silentSinceMs = 0
 		case h.silentSinceMs == 0:
 			h.silentSinceMs = nowMs

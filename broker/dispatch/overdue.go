@@ -25,11 +25,11 @@ func (q *Queue) SetPass(p Pass) { q.pass = p }
 func (p Pass) serves(level int64) bool {
 	switch p {
 	case Regular:
-		return level > levelResponding
+		return level > levelRepeating
 	case SkipOverdue:
-		return level <= levelResponding
+		return level <= levelRepeating
 	}
-	return level == levelResponding || level == levelRepeating
+	return level == levelRepeating
 }
 
 // readyHeap holds ready seqs. An overdue one moves to skipped when a pass first skips it, so that it costs
@@ -74,7 +74,7 @@ type overdueSet struct {
 	lastTurn uint64
 }
 
-// lastTurns begins the turns of the messages whose consumer had already timed out before.
+// lastTurns begins the turns of the messages that a forgetful consumer has left, and may well leave again.
 const lastTurns = 1 << 63
 
 func (q *Queue) isOverdue(seq mq.Seq) bool {
@@ -95,7 +95,7 @@ func (q *Queue) markOverdue(seq mq.Seq, h *holder) {
 	}
 	q.overdue.lastTurn++
 	turn := q.overdue.lastTurn
-	if h.probation.active || h.probation.settlesLate {
+	if h.probation.isForgetful {
 		turn += lastTurns
 	}
 	q.overdue.turnOf.Set(seq, turn)
@@ -120,15 +120,6 @@ func (s *overdueSet) remove(seq mq.Seq) {
 		s.turnOf.Delete(seq)
 		s.ready.Delete(turn)
 	}
-}
-
-// hasUntried reports whether a skipped message has not been repeated yet.
-func (q *Queue) hasUntried() bool {
-	if q.overdue == nil {
-		return false
-	}
-	turn, _, found := q.overdue.ready.First()
-	return found && turn < lastTurns
 }
 
 // nextRepeat returns the ready overdue seq whose turn it is.

@@ -62,10 +62,6 @@ type Queue struct {
 	standby               standbyList    // empty unless singleActive
 	nAttached             int
 	nOnProbation          int
-	nTimedOut             int
-	nWithOverdue          int    // attached consumers that have overdue deliveries
-	lastLateSettlement    uint32 // the time at which a consumer last settled an overdue delivery
-	allTimedOut           bool   // no attached consumer responds
 	lastAttachOrder       uint64
 	activeHolder          int32
 	lastServed            int32  // see findServed
@@ -105,7 +101,6 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	if h.NoAck {
 		q.reserve.turnover++
 	}
-	h.probation.mayProbe, h.probation.mayRepeat = false, false
 	q.lastServed = i
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
@@ -341,11 +336,7 @@ func (q *Queue) MarkSettling(seq mq.Seq) {
 	}
 	q.slots.set(seq, s|flagSettling)
 	q.nSettling++
-	h := &q.holders[i]
-	q.freePlace(h)
-	if !h.probation.active {
-		h.probation = probation{} // it is not slow
-	}
+	q.freePlace(&q.holders[i])
 	q.updateRing(i)
 }
 

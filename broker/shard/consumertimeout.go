@@ -83,7 +83,7 @@ func (s *Replica) Progressed(p peer.Progress) {
 
 // armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
 func (ts *timeouts) armIfUnacked(q *leaderQueue) {
-	needsScan := q.dispatcher.Unacked() > q.dispatcher.Withdrawn() || q.dispatcher.NeedsReviews()
+	needsScan := q.dispatcher.Unacked() > q.dispatcher.Withdrawn() || q.dispatcher.HasProbation()
 	if q.timeout.timer == nil && needsScan {
 		ts.arm(q, q.timeout.shortest+1)
 	}
@@ -110,7 +110,11 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	}
 	now := ts.clock()
 	q.dispatcher.SetTime(now)
-	ts.reviewProbations(q)
+	if q.dispatcher.HasProbation() {
+		q.dispatcher.ReviewProbations()
+		ts.l.markDirty(q)
+	}
+
 	var timedOut map[dispatch.Key][]mq.Seq
 	next, hasNext := q.dispatcher.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
 		if timedOut == nil {
@@ -139,14 +143,6 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	ts.forget(q)
 	if hasNext {
 		ts.arm(q, next-now)
-	}
-}
-
-// reviewProbations must precede the requeues of a scan, whose messages have not waited yet.
-func (ts *timeouts) reviewProbations(q *leaderQueue) {
-	if q.dispatcher.NeedsReviews() {
-		q.dispatcher.ReviewProbations(ts.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()))
-		ts.l.markDirty(q)
 	}
 }
 

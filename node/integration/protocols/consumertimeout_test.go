@@ -167,19 +167,23 @@ func TestPrefetchCountIncludesOverdueJobs(t *testing.T) {
 	}
 }
 
-func TestLongJobsAfterAForgottenOneKeepTheirPlaces(t *testing.T) {
+func TestLongJobsKeepTheirPlacesAgainAfterALateAck(t *testing.T) {
 	forEachJobQueue(t, "prefetch 1", func(t *testing.T, q *jobQueue) {
 		q.startWorker(q.node.Channel(), 1, func(d amqp091.Delivery, run int) {
 			if string(d.Body) == "1" && run > 1 {
+				<-time.After(3 * jobTimeout / 2)
 				_ = d.Ack(false)
 			}
 		})
 		q.publish(1)
-		q.wantLeftAfter(14*jobTimeout, 0)
+		q.wantLeftAfter(16*jobTimeout, 0)
 
+		q.mu.Lock()
+		clear(q.runs)
+		q.mu.Unlock()
 		q.publish(3)
 		<-time.After(8 * jobTimeout)
-		q.wantRunsAtMost(2 + 1)
+		q.wantRunsAtMost(1)
 	})
 }
 
@@ -297,7 +301,7 @@ func TestHungWorkerLosesItsWork(t *testing.T) {
 		q.wantLeftAfter(2*jobTimeout, 0)
 		q.publish(50)
 		q.wantLeftAfter(8*jobTimeout, 0)
-		q.wantRunsAtMost(55 + 5 + 4) // the hung worker gets a few probes
+		q.wantRunsAtMost(55 + 5 + 7) // the hung worker gets one message in each timeout
 	})
 }
 
@@ -342,7 +346,7 @@ func TestForgottenJobDoesNotHoldBackThoseOfAHungWorker(t *testing.T) {
 		q.publish(10)
 		<-time.After(3 * jobTimeout / 2)
 		nodetest.MustSucceed(t, hung.Close())
-		q.wantLeftAfter(5*jobTimeout, 1)
+		q.wantLeftAfter(25*jobTimeout, 1) // the hung worker has had the forgotten job too, so that is repeated first
 	})
 }
 

@@ -90,14 +90,12 @@ func (q *queue) wasFetched(message int, c *consumer) bool {
 // their overdue deliveries fill their prefetch counts.
 func (q *queue) checkLastResort() {
 	mayBeBusy := func(c *consumer) bool { return !c.timedOut || c.settlesLate || q.countHeld(c) > 0 }
-	if len(q.consumers) == 0 || q.paused || q.has("x-group-header") || slices.ContainsFunc(q.consumers, mayBeBusy) {
+	if len(q.consumers) == 0 || q.paused || q.has("x-group-header") || q.has("x-single-active-consumer") || slices.ContainsFunc(q.consumers, mayBeBusy) {
 		return
 	}
 
 	isFull := func(c *consumer) bool { return c.prefetch > 0 && len(c.overdue) >= c.prefetch }
-	withPlaces := slices.DeleteFunc(slices.Clone(q.consumers), isFull)
-	activeMayBeFull := q.has("x-single-active-consumer") && len(withPlaces) < len(q.consumers)
-	if len(withPlaces) == 0 || activeMayBeFull {
+	if !slices.ContainsFunc(q.consumers, func(c *consumer) bool { return !isFull(c) }) {
 		return
 	}
 
