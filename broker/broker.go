@@ -178,7 +178,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.trash = trash.New(trash.Options{
 		Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.Clock.EarliestMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased,
-		Streams: b.Queues, StreamGroups: b.trashStreamGroups, Quotas: b.Blocked.Quotas, CheckRoom: b.Blocked.CheckRoom, LowOnMemory: b.Alarms.AnyLowOnMemory,
+		Browse: b.Queues.Browse, Streams: b.Queues, StreamGroups: b.trashStreamGroups, Quotas: b.Blocked.Quotas, CheckRoom: b.Blocked.CheckRoom, LowOnMemory: b.Alarms.AnyLowOnMemory,
 	})
 	b.operator.AfterPolicyChange = b.trash.EraseUnwantedAcks
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)

@@ -188,6 +188,7 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 	}
 	req = &api.Request{}
 	err = json.Unmarshal(text, req)
+	req.Verb = strings.TrimSuffix(req.Verb, api.NewOptionSuffix)
 	if c := command.Find(req.Verb); err == nil && len(text) > smallRequestBytesMax && (c == nil || !takesFile(c)) {
 		err = fmt.Errorf("the command exceeds %d bytes", smallRequestBytesMax)
 	}

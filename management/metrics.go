@@ -428,6 +428,11 @@ func (c *collector) collectSizes(out chan<- prometheus.Metric, total *api.Stats,
 	out <- prometheus.MustNewConstHistogram(c.sizesDesc, otherCount, float64(otherBytes), others, "amqp091")
 }
 
+func collectWaits(out chan<- prometheus.Metric, waits *mq.WaitTimes) {
+	desc := prometheus.NewDesc("warren_message_wait_seconds", objects.WaitHelp, nil, nil)
+	out <- prometheus.MustNewConstHistogram(desc, waits.Count(), waits.Seconds(), maps.Collect(waits.Buckets()))
+}
+
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	f := c.source.OwnFigures()
@@ -451,6 +456,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectLeaders(out, s.LeaderReachable)
 	collectStandby(out, f.Standby)
 	collectDeadLetters(out, &s)
+	collectWaits(out, &s.Waits)
 	if c.endpoint == aggregatedEndpoint {
 		objects.EachChannelSum(c.source.OwnChannels, func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
 	}

@@ -77,6 +77,7 @@ func newMetricsReference(t *testing.T) *metricsReference {
 	n.DeclareStream("events")
 	n.LedQueues = []api.LedQueue{{VHost: "/", Name: "orders", Paused: true, DeliveryRate: 1, Removals: api.Removals{Removed: mq.Removals{1}}}}
 	n.LedQueues[0].Messages.Publish, n.LedQueues[0].Backlog = 1, &api.Backlog{Trend: api.Steady}
+	n.LedQueues[0].Waits.Observe(1)
 	n.OpenConnections = []api.Connection{{SendPend: new(0)}}
 	n.OpenChannels = []api.Channel{{Uncommitted: new(0), AcksUncommitted: new(0), Messages: mq.MessageStats{Publish: 1, Deliver: 1}}}
 	n.Links.All = []api.LinkStatus{{ID: api.LinkID{Kind: "shovel", VHost: "/", Name: "s", Upstream: "u"}}}

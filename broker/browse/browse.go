@@ -16,6 +16,10 @@ type Query struct {
 	Count     uint64 // maximum number of messages
 	BodyBytes uint64 // maximum bytes of each body
 	Search    string // text to find in the key, properties or body; "" matches all
+	// Header selects messages too. It needs meta.LevelByHeader.
+	Header format.HeaderMatch
+	// CountBy names the header by which a Tally counts the selected messages. Count and BodyBytes are then ignored.
+	CountBy string
 	// Bare requests only positions and states, so no message is read.
 	Bare bool
 	// ByDue requests the messages that wait for a retry, ordered by due time. From is then the number to
@@ -35,7 +39,16 @@ func (q *Query) Layout(c *fields.Codec) {
 	c.Uint(&q.Skip, &q.Count, &q.BodyBytes)
 	c.Text(&q.Search)
 	c.Bool(&q.Bare, &q.ByDue, &q.Stored, &q.Acknowledged)
+	if c.Follows(q.ReadsHeaders()) {
+		c.Text(&q.Header.Name, &q.Header.Value, &q.CountBy)
+	}
 }
+
+// ReadsHeaders reports whether the query selects or counts by a header.
+func (q *Query) ReadsHeaders() bool { return q.Header.IsSet() || q.CountBy != "" }
+
+// IsSelective reports whether a message may be examined without becoming part of a Page.
+func (q *Query) IsSelective() bool { return q.Search != "" || q.ReadsHeaders() }
 
 // State is the state of a message in a queue.
 type State uint8

@@ -20,13 +20,15 @@ const (
 	messageOverhead = 8
 )
 
-// Collector fills the Page of a Query with the messages that a leader captures. It needs none of the leader's locks.
+// Collector fills the Page or the Tally of a Query with the messages that a leader captures. It needs none of the leader's locks.
 type Collector struct {
 	Query Query // its From follows the last message that was examined
 	Page  Page
+	Tally Tally
 
 	startTime           time.Time
 	bytes, bytesScanned int
+	scratch             []byte // the text of a header that is not a string
 }
 
 // NewCollector returns a Collector whose time begins now.
@@ -37,8 +39,8 @@ func (c *Collector) Wanted() uint64 { return c.Query.Count - uint64(len(c.Page.M
 
 // IsFull reports whether the page has reached a limit.
 func (c *Collector) IsFull() bool {
-	hasAll := uint64(len(c.Page.Messages)) >= c.Query.Count
-	return hasAll || c.bytes >= pageBytes || c.bytesScanned >= scannedBytes || time.Since(c.startTime) >= pageTime
+	hasAll := c.Query.CountBy == "" && c.Wanted() == 0
+	return hasAll || c.bytes+c.Tally.bytes >= pageBytes || c.bytesScanned >= scannedBytes || time.Since(c.startTime) >= pageTime
 }
 
 // Add examines messages of a chunk until the page is full, and releases the chunk. They have no content yet.
@@ -74,7 +76,14 @@ func (c *Collector) examine(m Message, r segment.Record) {
 	if c.Query.Newest {
 		c.Query.From = m.Seq - 1
 	}
-	if !Match(content, c.Query.Search) {
+	if !c.Query.Header.Selects(content, &c.scratch) || !Match(content, c.Query.Search) {
+		return
+	}
+
+	if c.Query.CountBy != "" {
+		if m.State != Leaving {
+			c.Tally.add(format.HeaderText(content, c.Query.CountBy, &c.scratch), countsOf(m.State))
+		}
 		return
 	}
 

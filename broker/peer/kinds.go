@@ -11,7 +11,7 @@ const (
 	KindPurge
 	KindPropose // metadata
 	KindReadIndex
-	KindDelayed
+	_
 	KindCancelDelayed
 	KindRecent
 	KindRequester // directreply
@@ -54,4 +54,5 @@ const (
 	KindTrash   // trash
 	KindDiscard
 	KindScheduled
+	KindTally
 )

@@ -12,13 +12,14 @@ import (
 var (
 	// CallBrowse reads messages without changing the queue. It needs the route ToQueueLarge.
 	CallBrowse = remote.New(KindBrowse, (*browse.Query).Layout, (*browse.Page).Layout)
+	// CallTally is like CallBrowse, for a query with CountBy. It needs meta.LevelByHeader.
+	CallTally = remote.New(KindTally, (*browse.Query).Layout, (*browse.Tally).Layout)
 	// CallMove moves, copies or deletes messages, and returns the outcome of each. It may arrive twice.
 	CallMove = remote.New(KindMove, (*Move).layout, fields.Raw)
 	// CallDiscard is a CallMove that deletes messages to the trash.
 	CallDiscard = remote.New(KindDiscard, (*Move).discardLayout, fields.Raw)
 
-	// CallDelayed lists the messages of a delayed exchange from a seq on, and CallNextDue by their due times.
-	CallDelayed = remote.New(KindDelayed, fields.Uint[mq.Seq], fields.Many((*Delayed).layout))
+	// CallNextDue lists the messages of a delayed exchange by their due times.
 	CallNextDue = remote.New(KindNextDue, fields.Nothing, fields.Many((*Delayed).layout))
 	// CallScheduled is like CallNextDue, also for a client's queue, and with IDs. It needs meta.LevelSchedules. A request
 	// that is not empty selects the message with that ID.

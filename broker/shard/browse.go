@@ -47,11 +47,15 @@ func (b *browser) serve(a peer.Request) {
 		b.Page.Next, err = b.collectQueued()
 	}
 
-	if err != nil {
+	switch {
+	case err != nil:
 		b.l.failUnreadable(a, err)
-		return
+	case b.Query.CountBy != "":
+		b.Tally.Next = b.Page.Next
+		a.OKLarge(peer.CallTally, b.Tally, b.l.lentBodies, b.l.maxInlineBytes())
+	default:
+		a.OKLarge(peer.CallBrowse, b.Page, b.l.lentBodies, b.l.maxInlineBytes())
 	}
-	a.OKLarge(peer.CallBrowse, b.Page, b.l.lentBodies, b.l.maxInlineBytes())
 }
 
 // collectQueued collects messages in queue order or in reverse order.
@@ -152,7 +156,7 @@ func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Mess
 		if chunk.Has(seq) {
 			msgs = append(msgs, describeMessage(st, q, mq.Seq(seq)))
 		}
-		if b.Query.Search == "" && uint64(len(msgs)) >= b.Wanted() {
+		if !b.Query.IsSelective() && uint64(len(msgs)) >= b.Wanted() {
 			break
 		}
 		if b.Query.Newest {

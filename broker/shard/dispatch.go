@@ -121,6 +121,9 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (e
 		}
 		q.takeToken(false)
 		q.expiry.clock.countDelivery()
+		if !redelivered {
+			dv.recordWait(q, seq, now)
+		}
 		if out == nil || k.Incarnation != outIncarnation {
 			out, outIncarnation = dv.outputTo(dv.l.homes.nodeOf[k.Incarnation]), k.Incarnation
 		}
@@ -133,6 +136,17 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (e
 		}
 	}
 	return false
+}
+
+// recordWait counts the time until a message's first delivery.
+func (dv *deliveries) recordWait(q *leaderQueue, seq mq.Seq, nowMs int64) {
+	enqueuedMs, _ := dv.enqueueTimes.At(q.id, seq)
+	if enqueuedMs == 0 {
+		return
+	}
+
+	q.waits.Observe(nowMs - enqueuedMs)
+	dv.stats.Waits.Observe(nowMs - enqueuedMs)
 }
 
 // loadRecord returns the message at seq, which must be in memory.
@@ -246,6 +260,8 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		}
 		if redelivered {
 			q.stats.Redeliver++
+		} else {
+			dv.recordWait(q, seq, dv.nowMs())
 		}
 		dv.stats.Delivered++
 		q.takeToken(true)

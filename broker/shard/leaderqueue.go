@@ -17,6 +17,7 @@ type leaderQueue struct {
 	ranking             arguments.Priorities // by which the dispatcher sorts; see rerank
 	dispatcher          *dispatch.Queue
 	stats               mq.MessageStats // counted while this node has led the queue
+	waits               mq.WaitTimes    // counted in this term
 	lastPurgeToken      uint64
 	dirty               bool
 	undone              queueUndone

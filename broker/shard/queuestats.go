@@ -33,6 +33,7 @@ type QueueStats struct {
 	Since         time.Time // when the node began to lead
 	Memory        uint64    // bytes on this node: messages in memory, their index, and the leader's records
 	Utilisation   float64   // see dispatch.Queue.Utilisation
+	Waits         mq.WaitTimes
 	Head          Head
 	Oldest        Oldest // valid only if the queue has messages
 	Changed       bool   // the queue has changed since ChangedQueues last returned it
@@ -313,6 +314,7 @@ func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 		return x
 	}
 	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, last.lastReported(q), q.sampling.changed, q.dispatcher.Utilisation(nowMs)
+	x.Waits = q.waits
 	x.UnackedUnheld = min(x.Unacked, uint64(q.dispatcher.Withdrawn()-q.dispatcher.Expired()+q.dispatcher.Deferred()))
 	x.Memory += uint64(unsafe.Sizeof(*q) + unsafe.Sizeof(*q.dispatcher))
 	return x

@@ -27,14 +27,17 @@ type recallProgress struct {
 	abandoning   []byte // the operations for the handovers that have ended without a destination, and are not proposed yet
 }
 
-// appendRecall appends the start of a recall from a queue with a vhost and a name.
-func appendRecall(ops []byte, id mq.QueueID, vhost, name string, r queue.Recall, into mq.QueueID) []byte {
+// appendRecall appends the start of a recall from a queue with a vhost and a name. among is as in trash.Selection.
+func appendRecall(ops []byte, id mq.QueueID, vhost, name string, r queue.Recall, into mq.QueueID, among *queue.SeqSet) []byte {
 	to := address.Address{Why: address.Undone, VHost: vhost, Queue: name, Into: into, Recall: r.ID}
 	if r.IsReplay {
 		to.Why = address.Replayed
 	}
 
 	r.Address = to.Append(nil, nil)
+	if among != nil && r.IsReplay {
+		return queue.AppendPartialReplay(ops, id, &r, *among)
+	}
 	return queue.AppendRecall(ops, id, &r)
 }
 

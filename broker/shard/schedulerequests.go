@@ -18,19 +18,6 @@ const scheduledShownMax = 1000
 // scheduleRequests creates leaderQueues, which schedules may not.
 type scheduleRequests struct{ featureBase }
 
-// listInOrder serves CallDelayed.
-func (sr *scheduleRequests) listInOrder(a peer.Request, rec *meta.Queue, from mq.Seq) {
-	sr.list(a, peer.CallDelayed, rec, func(q *leaderQueue) (seqs []mq.Seq) {
-		st := sr.state.Queue(q.id)
-		for seq, ok := st.Next(from); ok && len(seqs) < scheduledShownMax; seq, ok = st.Next(seq + 1) {
-			if q.dispatcher.IsScheduled(seq) {
-				seqs = append(seqs, seq)
-			}
-		}
-		return seqs
-	})
-}
-
 // listNextDue serves CallNextDue.
 func (sr *scheduleRequests) listNextDue(a peer.Request, rec *meta.Queue, _ struct{}) {
 	sr.list(a, peer.CallNextDue, rec, (*leaderQueue).nextDue)

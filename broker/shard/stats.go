@@ -23,6 +23,7 @@ type Stats struct {
 	Unreadable                                                   uint64         // messages of transient queues that were lost on disk
 	Removed                                                      mq.Removals    // by reason
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
+	Waits                                                        mq.WaitTimes
 }
 
 // Add adds the counts of another shard.
@@ -43,6 +44,7 @@ func (a *Stats) Add(b Stats) {
 	a.Unreadable += b.Unreadable
 	a.Removed.Add(&b.Removed)
 	a.Letters.Add(&b.Letters)
+	a.Waits.Add(&b.Waits)
 }
 
 func (a *Stats) countExit(why address.Reason) {

@@ -85,7 +85,7 @@ func (cs *closings) keepDeleted(id mq.QueueID, entry *meta.TrashEntry) {
 	case entry.Ended:
 		ops = queue.AppendErase(nil, id, queue.DeletionEntry, true)
 	case !st.IsRecalling() && cs.host.View().QueueByID(kept.Into) != nil:
-		ops = appendRecall(nil, id, entry.VHost, kept.Name, queue.Recall{ID: rand.Uint64(), Entry: queue.DeletionEntry}, kept.Into)
+		ops = appendRecall(nil, id, entry.VHost, kept.Name, queue.Recall{ID: rand.Uint64(), Entry: queue.DeletionEntry}, kept.Into, nil)
 	default:
 		return
 	}

@@ -30,6 +30,9 @@ func (tr *trashRequests) serveInspect(a peer.Request, id mq.QueueID, r *trash.Re
 	seqs := st.TrashedSeqs(r.Selection.Entry)
 	if r.Selection.IsAcked {
 		seqs = st.AckedSeqs(r.Selection.Period)
+		if among := r.Selection.Among; among != nil {
+			seqs = seqs.Intersection(*among)
+		}
 		if sets := st.AckedWithin(r.Selection.Period); len(sets) > 0 {
 			report.Period = queue.Period{FromMs: sets[0].FromMs, ToMs: sets[len(sets)-1].ToMs}
 		}

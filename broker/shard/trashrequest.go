@@ -65,7 +65,7 @@ func (tr *trashRequests) holds(v *meta.View, id mq.QueueID) bool {
 func (tr *trashRequests) serveRecall(a peer.Request, id mq.QueueID, r *trash.Request) {
 	recall := queue.Recall{ID: r.Recall, IsReplay: r.Selection.IsAcked, Entry: r.Selection.Entry, Period: r.Selection.Period}
 	if r.Into != 0 {
-		tr.commitAndReport(a, id, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into))
+		tr.commitAndReport(a, id, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into, r.Selection.Among))
 		return
 	}
 

@@ -27,6 +27,7 @@ const (
 	LevelCheckedRestore = 30 // leaders tell a restore what their queues have
 	LevelRoom           = 30 // nodes tell each other how much room their disks have
 	LevelSchedules      = 30 // queues store scheduled messages
+	LevelByHeader       = 30 // leaders select and count messages by a header, and replay a selection
 	LevelProgress       = 30 // homes tell leaders that a job is still running
 )
 

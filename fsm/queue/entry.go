@@ -54,6 +54,7 @@ const (
 	partCancelRecall   = 0x5D
 	partEraseOldest    = 0x5E
 	partRecurrence     = 0x5F
+	partPartialReplay  = 0x60
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's

@@ -257,6 +257,21 @@ func TestRepeatedOperationsOfAnEarlierReplayDoNotAffectTheNext(t *testing.T) {
 	}
 }
 
+func TestPartialReplayTakesOnlyAcknowledgedMessagesOfItsSelection(t *testing.T) {
+	p := newMirrorPair(t)
+	p.apply(p.primary, AppendKeepAcks(nil, 10, KeepAcksExactly))
+	p.enqueue(10, 6)
+	p.batch(AppendSettle(nil, 10, 1, 4))
+
+	replay := &Recall{ID: 1, IsReplay: true, Period: Since(0), Address: []byte("to")}
+	p.apply(p.primary, AppendPartialReplay(nil, 10, replay, SeqSetOf([]mq.Seq{2, 4, 5, 9})))
+
+	q := p.primary.Queue(10)
+	if got, want := q.recalledSeqs(), SeqSetOf([]mq.Seq{2, 4}); got.digest() != want.digest() || q.LatestRecall().Total != 2 {
+		t.Errorf("the replay has %v of %d messages, want 2 and 4", got.appendRuns(nil, 10), q.LatestRecall().Total)
+	}
+}
+
 func TestExpiryDoesNotEraseASetThatIsBeingUndone(t *testing.T) {
 	p := newMirrorPair(t)
 	p.enqueue(10, 3)

@@ -49,6 +49,8 @@ func newOp(opcode byte) op {
 		return &eraseAcksOp{}
 	case partRecall:
 		return &recallOp{}
+	case partPartialReplay:
+		return &partialReplayOp{}
 	case partCancelRecall:
 		return &cancelRecallOp{}
 	case partRecurrence:
@@ -96,7 +98,9 @@ func (s *State) applyOp(o op, term uint64, isOwnTerm bool, fx *Effects) {
 	case *eraseAcksOp:
 		s.eraseAcks(o.queue, int64(o.number), fx)
 	case *recallOp:
-		s.beginRecall(o.queue, &o.Recall, fx)
+		s.beginRecall(o.queue, &o.Recall, nil, fx)
+	case *partialReplayOp:
+		s.beginRecall(o.queue, &o.Recall, &o.among, fx)
 	case *cancelRecallOp:
 		s.applyCancelRecall(o.queue, o.number, fx)
 	case *Recurrence:

@@ -30,6 +30,15 @@ func AppendRecall(dst []byte, q mq.QueueID, r *Recall) []byte {
 	return appendOp(dst, partRecall, &recallOp{q, *r})
 }
 
+// AppendPartialReplay is like AppendRecall, for a replay that omits the messages of its period that are not among some
+// seqs. It needs meta.LevelByHeader.
+//
+// Every replica selects the same messages, because the part names them, and no replica reads a body. Nothing but the
+// recall queue remembers the selection, so snapshots and standbys carry it like that of any replay.
+func AppendPartialReplay(dst []byte, q mq.QueueID, r *Recall, among SeqSet) []byte {
+	return appendOp(dst, partPartialReplay, &partialReplayOp{recallOp{q, *r}, among})
+}
+
 // AppendCancelRecall appends the end of the recall with an ID. The messages that have not arrived stay kept.
 func AppendCancelRecall(dst []byte, q mq.QueueID, id uint64) []byte {
 	return appendOp(dst, partCancelRecall, &queueNumber{q, id})
@@ -53,6 +62,17 @@ func (o *recallOp) layout(c *fields.Codec) {
 	c.Uint(&o.queue)
 	o.Recall.layout(c)
 	c.Require(len(o.Address) > 0)
+}
+
+type partialReplayOp struct {
+	recallOp
+	among SeqSet
+}
+
+func (o *partialReplayOp) layout(c *fields.Codec) {
+	o.recallOp.layout(c)
+	o.among.Layout(c)
+	c.Require(o.IsReplay)
 }
 
 // LatestRecall returns the recall that is in progress or has ended last. It returns nil if there is none, or if the
@@ -103,7 +123,8 @@ func (s *State) isOfEarlierRecall(op *HandoverOp) bool {
 	return op.Queue.IsRecallQueue() && op.Stage == Begin && !bytes.Equal(op.Address, s.byID[op.Queue.Source()].LatestRecall().Address)
 }
 
-func (s *State) beginRecall(id mq.QueueID, r *Recall, fx *Effects) {
+// beginRecall limits a replay to the seqs among, unless that is nil.
+func (s *State) beginRecall(id mq.QueueID, r *Recall, among *SeqSet, fx *Effects) {
 	q := s.mutableQueue(id)
 	if q == nil || !q.HasKept() || q.IsRecalling() {
 		return
@@ -120,6 +141,9 @@ func (s *State) beginRecall(id mq.QueueID, r *Recall, fx *Effects) {
 		seqs = q.AckedSeqs(r.Period)
 	} else if set := k.findSet(r.Entry); set != nil {
 		seqs, hidden.highWater = set.takeAll(), set.Delivered
+	}
+	if among != nil {
+		seqs = seqs.Intersection(*among)
 	}
 
 	for first, last := range seqs.Runs() {

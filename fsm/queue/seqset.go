@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/crc32"
 	"iter"
+	"math"
 	"slices"
 
 	"warren/internal/fields"
@@ -26,6 +27,15 @@ func newSeqSet(runs []Range) (s SeqSet) {
 		previous = r.Last
 	}
 	return s
+}
+
+// SeqSetOf returns the set of some seqs.
+func SeqSetOf(seqs []mq.Seq) SeqSet {
+	runs := make([]Range, len(seqs))
+	for i, seq := range seqs {
+		runs[i] = Range{First: seq, Last: seq}
+	}
+	return newSeqSet(runs)
 }
 
 // Count returns the number of seqs.
@@ -57,9 +67,18 @@ func (s SeqSet) union(other SeqSet) SeqSet {
 	return newSeqSet(other.appendRuns(s.appendRuns(nil, 0), 0))
 }
 
+// Intersection returns the seqs that are in both sets.
+func (s SeqSet) Intersection(other SeqSet) SeqSet {
+	runs := s.appendRuns(nil, 0)
+	return newSeqSet(subtractRuns(runs, subtractRuns(runs, other.appendRuns(nil, 0))))
+}
+
 func (s SeqSet) digest() uint64 { return mix(s.count, uint64(crc32.Checksum(s.encoded, castagnoli))) }
 
 func (s SeqSet) appendTo(dst []byte) []byte { return fields.AppendBytes(dst, s.encoded) }
+
+// Layout lists the set as a field of a record.
+func (s *SeqSet) Layout(c *fields.Codec) { s.layout(c, math.MaxInt64/2) }
 
 func (s *SeqSet) layout(c *fields.Codec, limit mq.Seq) {
 	encode := func(dst []byte, s SeqSet) []byte { return s.appendTo(dst) }

@@ -24,6 +24,10 @@ const InMaintenance = "the node is in maintenance, until \"warren ctl revive\""
 // AppStopped is the readiness error of a node after stop_app.
 const AppStopped = "the node refuses clients since stop_app, until \"warren ctl start_app\" or its restart"
 
+// NewOptionSuffix follows the Verb of a request with an option that the last release lacks. That release shows it in its
+// refusal of the unknown command.
+const NewOptionSuffix = " (with an option that needs a newer node)"
+
 // Request is a rabbitmqctl command with its arguments.
 type Request struct {
 	Verb    string            `json:"verb"`

@@ -20,6 +20,7 @@ type Browse struct {
 	Count     int    // maximum number of messages
 	BodyBytes int    // maximum bytes of each payload
 	Search    string // text to find in the routing key, properties or payload
+	Header    format.HeaderMatch
 	// Acknowledged selects the messages that the queue keeps for a replay, oldest first, instead of its present ones.
 	Acknowledged bool
 }

@@ -1,6 +1,9 @@
 package api
 
-import "warren/mq"
+import (
+	"warren/mq"
+	"warren/mq/format"
+)
 
 // LocalUser is the user name of commands that authenticate with the node's control secret.
 const LocalUser = "warren-ctl"
@@ -26,7 +29,8 @@ func (c *Caller) Local() bool {
 type MoveOrder struct {
 	Positions []uint64 // nil selects all messages present at the start
 	Search    string   // only messages that contain this text; "" for all
-	// DeadLetters, if not nil, selects the messages of one DeadLetterGroup instead of Positions or Search.
+	Header    format.HeaderMatch
+	// DeadLetters, if not nil, selects the messages of one DeadLetterGroup instead.
 	DeadLetters *DeadLetterSelection
 
 	Origin     bool // return the messages to the queues that dead-lettered them
@@ -36,6 +40,7 @@ type MoveOrder struct {
 	Copy       bool    // leave the messages in the source queue
 	Delete     bool
 	Force      bool // move although a length limit or a TTL of the destination then drops messages
+	DryRun     bool // count the messages that would be moved, and change nothing
 	Rate       int  // messages per second; 0 for no limit
 }
 
@@ -106,9 +111,11 @@ type Move struct {
 	// Node is the node that executes the move.
 	Node string `json:"node"`
 	// To is a readable description of the destination.
-	To    string `json:"to"`
-	Copy  bool   `json:"copy,omitempty"`
-	State string `json:"state"` // running, done, cancelled or failed
+	To   string `json:"to"`
+	Copy bool   `json:"copy,omitempty"`
+	// DryRun is set if the counts only say what would happen.
+	DryRun bool   `json:"dry_run,omitempty"`
+	State  string `json:"state"` // running, done, cancelled or failed
 	// Of the Total messages, Moved were moved, Failed remain in the source queue, and Taken left the queue
 	// before the move reached them.
 	Moved   uint64 `json:"moved"`

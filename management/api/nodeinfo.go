@@ -129,6 +129,7 @@ type LedQueue struct {
 	Bytes          QueueBytes
 	Messages       mq.MessageStats
 	Removals       Removals // zero if they are not known
+	Waits          mq.WaitTimes
 	QueueState
 }
 

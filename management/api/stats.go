@@ -60,6 +60,8 @@ type Stats struct {
 	Letters      mq.DeadLetters `json:"-"`
 	LettersTaken uint64
 
+	Waits mq.WaitTimes `json:"-"`
+
 	BytesReceived, BytesSent uint64 // on the sockets of AMQP clients
 	PeersUnreachable         uint64 // members that this node has no connection to
 

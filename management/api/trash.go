@@ -1,5 +1,7 @@
 package api
 
+import "warren/mq/format"
+
 // TrashList is the part of the trash that a caller may see.
 type TrashList struct {
 	RetentionMs int64 `json:"retention_ms"` // 0 if the trash is off
@@ -78,6 +80,7 @@ type ReplayOptions struct {
 	To      string // empty for the queue itself
 	Force   bool   // proceed although a limit may drop messages
 	DryRun  bool
+	Header  format.HeaderMatch
 }
 
 // Replay is the plan or the progress of a replay.

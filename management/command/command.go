@@ -113,6 +113,8 @@ type Option struct {
 	Value, Help string
 	// Repeats marks a text option that may be given several times. Its value is then a JSON array; see repeatedOption.
 	Repeats bool
+	// IsNew marks an option that the last release lacks, and whose absence would change the result; see markNewOptions.
+	IsNew bool
 	// Seconds replaces the command's default timeout if the option is given.
 	Seconds int
 }

@@ -172,7 +172,7 @@ func (l *Line) Call(ctx context.Context, req *api.Request) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 
-	reply, err := l.Nodes.Send(ctx, req)
+	reply, err := l.Nodes.Send(ctx, markNewOptions(req))
 	if reply.Stale {
 		l.warn("the node cannot confirm its metadata with a majority of the cluster. This output may be stale.")
 	}

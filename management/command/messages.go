@@ -17,6 +17,8 @@ import (
 type Messages interface {
 	// Browse reads messages from the queue's leader without affecting its consumers.
 	Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
+	// Tally counts all messages of a queue by a header.
+	Tally(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Tally) (api.Tallied, error)
 	// ListDelayed returns the messages of a delayed exchange that are due next, or the one with an ID. EndDelay
 	// cancels one, or sends it immediately, and reports whether it still existed. The next two do the same for a queue.
 	ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange, id string) ([]api.Delayed, error)
@@ -61,19 +63,24 @@ func messageCommands() []Command {
 		},
 		{
 			Name: "list_messages", Group: GroupMessages, Args: "<queue>",
-			Help:     "List or search messages without removing them from their queue",
-			Examples: []string{"list_messages --order newest --search acme orders"},
+			Help: "List, search or count messages without removing them from their queue",
+			Details: "With --count-by, the command reads the whole queue. It lists the header's values with the most messages, as many as " +
+				"--count allows. The empty value stands for the messages without that header.",
+			Examples: []string{"list_messages --order newest --search acme orders", "list_messages --header tenant=acme jobs", "list_messages --count-by tenant jobs"},
 			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "from", Integer: true, Value: "<position>", Help: "Start at this value of the position column"},
 				{Name: "order", Value: "oldest|newest", Help: "List the oldest or the newest messages first (default oldest)"},
 				{Name: "count", Default: listCountDefault, Value: "<n>", Help: "List at most n messages, up to 500 (default 50)"},
 				{Name: "search", Value: "<text>", Help: "List only messages with this text in the routing key, properties or body"},
+				headerOption(),
+				{Name: "count-by", Value: "<header>", Help: "Count the messages for each value of this header", IsNew: true, Seconds: tallySeconds},
 			},
-			Do: newAction(messageTask.listMessages),
+			LongRunning: true,
+			Do:          newAction(messageTask.listMessages), Local: showMessages,
 			Columns: []Term{
 				{"position", "Sequence number of the message, which never changes; use it with --from or move_messages --positions"},
-				{"state", "ready, unacknowledged, waiting (for a delayed retry) or leaving (being removed)"},
+				{"state", "ready, unacknowledged, waiting (for a delayed retry), scheduled or leaving (being removed)"},
 				{"redelivered", "Whether the message has been delivered before"},
 				{"exchange", "Exchange that the message was published to"},
 				{"routing_key", "Routing key"},
@@ -157,6 +164,13 @@ func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) 
 			return r, api.Refused(api.ExitUsage, "--count must be a number from 1 to %d, not '%s'", listCountMax, text)
 		}
 	}
+	if req.Header, err = t.headerMatch(); err != nil {
+		return r, err
+	}
+	if _, isCounting := t.Options["count-by"]; isCounting {
+		return t.countMessages(ctx, q, req)
+	}
+
 	r.Rows = []api.Row{}
 	for {
 		page, err := t.messages.Browse(ctx, t.caller(), q, req)

@@ -28,9 +28,9 @@ func moveCommands() []Command {
 			Name: "move_messages", Group: GroupMessages, Args: "<queue>",
 			Help: "Move, copy or delete messages, or return dead letters to their queues",
 			Details: "Give exactly one of --to-origin, --to-queue, --to-exchange and --delete. All messages are selected unless you give " +
-				"--positions or --search.\n" +
+				"--positions, --search or --header.\n" +
 				"The command waits up to 15 seconds. A longer move continues in the background: see list_moves and cancel_move.",
-			Examples: []string{"move_messages --to-origin orders.dead", "move_messages --to-queue parked --search acme --rate 100 orders"},
+			Examples: []string{"move_messages --to-origin orders.dead", "move_messages --to-queue parked --search acme --rate 100 orders", "move_messages --delete --header tenant=acme --dry-run jobs"},
 			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "to-origin", Default: false, Help: "Return each dead letter to the queue that dead-lettered it"},
@@ -41,11 +41,14 @@ func moveCommands() []Command {
 				{Name: "copy", Default: false, Help: "Keep the originals in the source queue"},
 				{Name: "positions", Value: "<n>,...", Help: "Select messages by the position column of list_messages"},
 				{Name: "search", Value: "<text>", Help: "Select messages with this text in the routing key, properties or body"},
+				headerOption(),
+				{Name: "dry-run", Default: false, Help: "Count the messages and check the permissions, but change nothing", IsNew: true, Seconds: tallySeconds},
 				{Name: "rate", Integer: true, Value: "<n>", Help: "Move at most n messages per second"},
 				{Name: "force", Default: false, Help: "Move the messages even if a length limit or a TTL of the destination then drops some for good"},
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
 				permanentOption(),
 			},
+			UnauditedDryRun: true, LongRunning: true,
 			Do:     newAction(messageTask.moveMessages),
 			Banner: bannerf("Moving messages of queue %s in vhost %s ...", bannerArg(0), vhostName),
 		},
@@ -82,7 +85,7 @@ func moveCommands() []Command {
 func (t messageTask) parseMoveOrder() (o api.MoveOrder, err error) {
 	hasOption := func(option string) bool { _, ok := t.Options[option]; return ok }
 	o = api.MoveOrder{
-		Force:  hasOption("force"),
+		Force: hasOption("force"), DryRun: hasOption("dry-run"),
 		Origin: hasOption("to-origin"), Queue: t.Options["to-queue"], Copy: hasOption("copy"), Delete: hasOption("delete"), Search: t.Options["search"],
 	}
 	destinations := 0
@@ -112,6 +115,13 @@ func (t messageTask) parseMoveOrder() (o api.MoveOrder, err error) {
 		return o, api.Refused(api.ExitUsage, "--search must not be empty")
 	case hasOption("positions") && hasOption("search"):
 		return o, api.Refused(api.ExitUsage, "--positions and --search cannot be combined")
+	case hasOption("positions") && hasOption("header"):
+		return o, api.Refused(api.ExitUsage, "--positions and --header cannot be combined")
+	case o.DryRun && hasOption("no-wait"):
+		return o, api.Refused(api.ExitUsage, "--dry-run and --no-wait cannot be combined")
+	}
+	if o.Header, err = t.headerMatch(); err != nil {
+		return o, err
 	}
 	if hasOption("positions") {
 		for text := range strings.SplitSeq(t.Options["positions"], ",") {
@@ -144,7 +154,7 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 	if err != nil {
 		return r, err
 	}
-	if o.Delete {
+	if o.Delete && !o.DryRun {
 		r.Trash = t.removal.OfMessages(t.metadata.View(), q)
 	}
 	if t.Options["no-wait"] != "" {
@@ -155,6 +165,10 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 	defer poll.Stop()
 	timeout := time.NewTimer(moveWait)
 	defer timeout.Stop()
+	if o.DryRun { // it is useless without its result
+		timeout.Stop()
+		defer t.moves.CancelMove(context.WithoutCancel(ctx), id)
+	}
 	for {
 		m, found := t.moves.Move(ctx, id)
 		switch {
@@ -173,12 +187,19 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 		case <-timeout.C:
 		case <-ctx.Done():
 		}
+		if o.DryRun {
+			return r, api.Refused(api.ExitUnavailable, "The dry run has timed out after %s. Give it a longer --timeout", formatCount(m.Moved, "message"))
+		}
 		r.Message = fmt.Sprintf("Move %s continues in the background: list_moves shows its progress", id)
 		return r, nil
 	}
 }
 
 func describeMove(m api.Move) string {
+	if m.DryRun {
+		return describeDryRun(m)
+	}
+
 	text, verb := formatCount(m.Moved, "message")+" processed", "remain"
 	if m.Failed == 1 {
 		verb = "remains"
@@ -187,6 +208,14 @@ func describeMove(m api.Move) string {
 		text += fmt.Sprintf(", %d %s in the queue: %s", m.Failed, verb, m.Reason)
 	}
 	return text
+}
+
+func describeDryRun(m api.Move) string {
+	text := "Would process " + formatCount(m.Moved, "message")
+	if m.Failed > 0 || m.State == "failed" {
+		text += fmt.Sprintf(", and leave %d in the queue: %s", m.Failed, m.Reason)
+	}
+	return text + ". Nothing was changed."
 }
 
 // The wait and poll interval of move_messages. A node responds to a command within 25 s.
@@ -198,6 +227,9 @@ const (
 func (t messageTask) listMoves(ctx context.Context) (r api.Reply, err error) {
 	r.Rows = []api.Row{}
 	for _, m := range t.moves.Moves(ctx) {
+		if m.DryRun {
+			m.To += " (dry run)"
+		}
 		r.Rows = append(r.Rows, api.Row{
 			"id": m.ID, "vhost": m.VHost, "queue": m.Queue, "to": m.To, "state": m.State,
 			"moved": m.Moved, "total": m.Total, "failed": m.Failed, "taken": m.Taken, "reason": m.Reason,

@@ -77,3 +77,19 @@ func CheckMemberVersions(members []api.Member) error {
 	}
 	return nil
 }
+
+// markNewOptions returns a request that a node of the last release refuses, if that node would ignore one of its options.
+// A check before the request would not do, because a load balancer may choose another node for each.
+func markNewOptions(req *api.Request) *api.Request {
+	isNewAndGiven := func(o Option) bool {
+		_, isGiven := req.Options[o.Name]
+		return o.IsNew && isGiven
+	}
+	if c := Find(req.Verb); c == nil || !slices.ContainsFunc(c.Options, isNewAndGiven) {
+		return req
+	}
+
+	marked := *req
+	marked.Verb += api.NewOptionSuffix
+	return &marked
+}

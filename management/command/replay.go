@@ -27,6 +27,7 @@ func replayCommands() []Command {
 		Options: []Option{
 			{Name: "since", Value: "<time>", Help: "Begin at this age or time; required"},
 			{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
+			headerOption(),
 			{Name: "to", Value: "<queue>", Help: "Put the copies into this existing queue"},
 			{Name: "force", Default: false, Help: "Proceed although a limit or a TTL may drop messages, or they exceed a quota"},
 			{Name: "dry-run", Default: false, Help: "Count the messages, and change nothing"},
@@ -74,6 +75,10 @@ func (t trashTask) parseReplayOptions() (o api.ReplayOptions, err error) {
 		return o, api.Refused(api.ExitUsage, "--%v", err)
 	}
 
+	if o.Header, err = t.headerMatch(); err != nil {
+		return o, err
+	}
+
 	o.Force, o.DryRun = t.Options["force"] != "", t.Options["dry-run"] != ""
 	o.To, err = t.destinationOption()
 	return o, err
@@ -102,13 +107,16 @@ func runReplay(ctx context.Context, l *Line) error {
 	}
 
 	replay.Remaining = 0
-	l.Print.Show(output.Result{Text: describeReplay(replay, l.Switch("dry-run")), JSON: replay})
+	l.Print.Show(output.Result{Text: describeReplay(replay, l.Switch("dry-run"), l.Explicit["header"]), JSON: replay})
 	l.showSearch(&reply)
 	return nil
 }
 
-func describeReplay(r *api.Replay, isDryRun bool) string {
-	if r.Messages == 0 {
+func describeReplay(r *api.Replay, isDryRun, isByHeader bool) string {
+	switch {
+	case r.Messages == 0 && isByHeader:
+		return "0 messages: the queue keeps none with that header that were acknowledged in that period.\n"
+	case r.Messages == 0:
 		return "0 messages: the queue keeps none that were acknowledged in that period.\n"
 	}
 

@@ -18,7 +18,7 @@ func delayedMessageCommands() []Command {
 
 func scheduleCommands(adjective, holder, description string) []Command {
 	list, cancel, send := "list_"+adjective+"_messages", "cancel_"+adjective+"_message", "send_"+adjective+"_message"
-	byID := Option{Name: "id", Value: "<id>", Help: "Select the message with this x-schedule-id"}
+	byID := Option{Name: "id", Value: "<id>", Help: "Select the message with this x-schedule-id", IsNew: true}
 	banner := func(action string) string { return fmt.Sprintf(`%s of %s "%%s" in vhost "%%s" ...`, action, holder) }
 
 	return []Command{

@@ -1,6 +1,7 @@
 package managementtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -26,6 +27,13 @@ func (n *Node) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req
 		out.Scanned++
 	}
 	return out, n.Err
+}
+
+// Tally counts all Messages as ready, and as without the header.
+func (n *Node) Tally(ctx context.Context, caller api.Caller, q *meta.Queue, _ api.Tally) (api.Tallied, error) {
+	count := uint64(len(n.Messages))
+	items := []api.ValueCounts{{MessageCounts: api.MessageCounts{Messages: count, Ready: count}}}
+	return api.Tallied{Items: items}, cmp.Or(n.MayRead(ctx, caller.User, q), n.Err)
 }
 
 // MayRead refuses queues named secret.

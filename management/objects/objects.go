@@ -82,7 +82,7 @@ func WriteDetailed(out io.Writer, n Node, q *Query) error {
 	return w.w.Flush()
 }
 
-// WriteAll writes the metrics of every queue, connection and channel.
+// WriteAll writes the metrics of every queue, connection and channel. It omits waitFamily, which has a dozen series for each queue.
 func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
@@ -94,7 +94,7 @@ func WriteAll(out io.Writer, n Node) error {
 
 // Families returns the sorted names of the families that a query can select.
 func Families() []string {
-	families := []string{loginFamily, removalFamily, backlogFamily, deliveryControlFamily, streamFamily, streamConsumerFamily}
+	families := []string{loginFamily, removalFamily, waitFamily, backlogFamily, deliveryControlFamily, streamFamily, streamConsumerFamily}
 	for _, names := range []iter.Seq[string]{
 		maps.Keys(queueFamilies), maps.Keys(connectionFamilies), maps.Keys(channelFamilies), maps.Keys(nodeFamilies), maps.Keys(clusterFamilies),
 		maps.Keys(trafficFamilies), maps.Keys(exchangeFamilies),
@@ -194,11 +194,13 @@ func writeChannels(w *writer, n Node, q *Query) {
 func writeQueues(w *writer, n Node, q *Query) {
 	metrics, withRemovals := selectedMetrics(q, queueFamilies), slices.Contains(q.families, removalFamily)
 	withBacklogs, withControls := slices.Contains(q.families, backlogFamily), slices.Contains(q.families, deliveryControlFamily)
-	if len(metrics) == 0 && !withRemovals && !withBacklogs && !withControls {
+	withWaits := slices.Contains(q.families, waitFamily)
+	if len(metrics) == 0 && !withRemovals && !withWaits && !withBacklogs && !withControls {
 		return
 	}
 	t, types, labels := newTable(metrics), []string(nil), []string{"vhost", "", "queue", ""}
 	var usedQueues []usedQueue
+	var waitedQueues []waitedQueue
 	backlogs, controls := newTable(backlogMetrics), newTable(deliveryControlMetrics)
 	n.OwnQueues(func(x *api.LedQueue) {
 		if !q.matchesQueue(x.VHost, x.Name) {
@@ -206,6 +208,9 @@ func writeQueues(w *writer, n Node, q *Query) {
 		}
 		if withRemovals && x.Removals.Enqueued() > 0 {
 			usedQueues = append(usedQueues, usedQueue{len(types), x.Removals})
+		}
+		if withWaits && x.Waits.Count() > 0 {
+			waitedQueues = append(waitedQueues, waitedQueue{len(types), x.Waits})
 		}
 		labels[1], labels[3] = x.VHost, x.Name
 		t.add(x, labels...)
@@ -220,6 +225,9 @@ func writeQueues(w *writer, n Node, q *Query) {
 	t.write(w)
 	if withRemovals {
 		writeRemovals(w.withWarrenPrefix(), t, usedQueues)
+	}
+	if withWaits {
+		writeWaits(w.withWarrenPrefix(), t, waitedQueues)
 	}
 	if withBacklogs {
 		backlogs.write(w.withWarrenPrefix())

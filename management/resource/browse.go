@@ -27,6 +27,7 @@ func browseRoutes() []route {
 	return []route{
 		{"GET /api/warren/queues/{vhost}/{queue}/messages", operators, browseQueue},
 		{"GET /api/warren/queues/{vhost}/{queue}/messages/{position}", operators, withLoaded((*request).queueFromPath, browseMessage)},
+		{"GET /api/warren/queues/{vhost}/{queue}/counts", operators, withLoaded((*request).queueFromPath, countMessages)},
 		{"GET /api/warren/dead-letters", operators, func(q *request) (any, error) { return listDeadLetters(q, q.accessibleVHosts()) }},
 		{"GET /api/warren/dead-letters/{vhost}", operators, func(q *request) (any, error) {
 			return listDeadLetters(q, []*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
@@ -80,9 +81,9 @@ func browseQueue(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := api.Browse{Search: q.URL.Query().Get("search")}
-	if len(req.Search) > searchBytesMax {
-		return nil, badRequest("search has more than %d bytes", searchBytesMax)
+	var req api.Browse
+	if req.Search, req.Header, err = q.messageSelection(); err != nil {
+		return nil, err
 	}
 	switch order := q.URL.Query().Get("order"); order {
 	case "", "oldest":

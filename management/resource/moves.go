@@ -30,6 +30,7 @@ func moveRoutes() []route {
 type moveBody struct {
 	Messages    *[]uint64                `json:"messages"`
 	Search      string                   `json:"search"`
+	Header      *string                  `json:"header"`
 	QueueID     string                   `json:"queue_id"`
 	DeadLetters *api.DeadLetterSelection `json:"dead_letters"`
 
@@ -42,6 +43,7 @@ type moveBody struct {
 	Copy   bool           `json:"copy"`
 	Delete bool           `json:"delete"`
 	Force  bool           `json:"force"`
+	DryRun bool           `json:"dry_run"`
 	Rate   jsonnumber.Int `json:"rate"`
 }
 
@@ -90,7 +92,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if order.Delete {
+	if order.Delete && !order.DryRun {
 		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), x))
 	}
 	return object{"id": id}, nil
@@ -98,7 +100,10 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 
 // toMoveOrder validates the request, and converts it to a MoveOrder.
 func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
-	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Force: b.Force, Rate: int(b.Rate)}
+	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Force: b.Force, DryRun: b.DryRun, Rate: int(b.Rate)}
+	if o.Header, err = parseHeaderMatch(b.Header); err != nil {
+		return o, err
+	}
 	if b.Messages != nil {
 		o.Positions = *b.Messages
 	}
@@ -119,6 +124,8 @@ func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
 	switch d := b.DeadLetters; {
 	case d != nil && (b.Messages != nil || b.Search != ""):
 		return o, badRequest("'dead_letters' cannot be combined with 'messages' or 'search'")
+	case b.Header != nil && (d != nil || b.Messages != nil):
+		return o, badRequest("'header' cannot be combined with 'messages' or 'dead_letters'")
 	case d != nil && (d.Origin == "" || len(d.Origin) > shortStringBytesMax || d.Reason == "" || d.FirstPosition == 0 || d.LastPosition < d.FirstPosition):
 		return o, badRequest("'dead_letters' needs the 'origin', 'reason', 'first_position' and 'last_position' of a group")
 	case d != nil && b.QueueID == "":

@@ -101,6 +101,7 @@ func undoTrashEntry(q *request, id mq.TrashID) (any, error) {
 type replayBody struct {
 	Since  timeField `json:"since"`
 	Until  timeField `json:"until"`
+	Header *string   `json:"header"`
 	To     string    `json:"to"`
 	Force  bool      `json:"force"`
 	DryRun bool      `json:"dry_run"`
@@ -118,5 +119,8 @@ func replayQueue(q *request, x *meta.Queue) (any, error) {
 	}
 
 	options := api.ReplayOptions{SinceMs: sinceMs, UntilMs: untilMs, To: b.To, Force: b.Force, DryRun: b.DryRun}
+	if options.Header, err = parseHeaderMatch(b.Header); err != nil {
+		return nil, err
+	}
 	return q.node.Trash.Replay(q.ctx, q.caller(), x, options)
 }

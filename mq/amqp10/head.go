@@ -165,10 +165,15 @@ func (h *Head) Lookup(name string) codec.Value {
 // GroupKey returns the text of Lookup(name), as fieldtable.Text defines it. If that is empty, it returns the
 // group-id. The result may be a slice of *scratch.
 func (h *Head) GroupKey(name string, scratch *[]byte) []byte {
-	if key := valueText(h.Lookup(name), scratch); len(key) > 0 {
+	if key := h.HeaderText(name, scratch); len(key) > 0 {
 		return key
 	}
 	return valueText(h.Property(FieldGroupID), scratch)
+}
+
+// HeaderText is like GroupKey, without regard to the group-id.
+func (h *Head) HeaderText(name string, scratch *[]byte) []byte {
+	return valueText(h.Lookup(name), scratch)
 }
 
 func valueText(v codec.Value, scratch *[]byte) []byte {

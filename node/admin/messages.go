@@ -38,17 +38,22 @@ func (s Messages) authorize(ctx context.Context, caller api.Caller, vhost string
 	return check(g)
 }
 
+// checkReadable returns an error if the caller may not read a queue, or if its leader does not respond.
+func (s Messages) checkReadable(ctx context.Context, caller api.Caller, q *meta.Queue) error {
+	if err := s.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+		return err
+	}
+	return s.Broker.CheckResponds(ctx, q)
+}
+
 // Browse returns messages of a queue without affecting its consumers.
 func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error) {
-	if err := s.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
-		return api.Browsed{}, err
-	}
-	if err := s.Broker.CheckResponds(ctx, q); err != nil {
+	if err := s.checkReadable(ctx, caller, q); err != nil {
 		return api.Browsed{}, err
 	}
 	result, err := s.Broker.Browse(ctx, q, browse.Query{
 		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
-		ByDue: req.ByDue, Acknowledged: req.Acknowledged,
+		Header: req.Header, ByDue: req.ByDue, Acknowledged: req.Acknowledged,
 	})
 	out := api.Browsed{Items: make([]api.Message, len(result.Messages)), Scanned: result.Scanned, QueueID: api.QueueID(q)}
 	if err != nil {

@@ -46,8 +46,11 @@ func (mv *Mover) HandlePeers() {
 // keeps the required permissions.
 func (mv *Mover) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
-		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Force: req.Force, Rate: req.Rate,
+		Queue: q, Search: req.Search, Header: req.Header, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Force: req.Force, DryRun: req.DryRun,
 		Permit: newPermit(mv.Broker, caller, q.VHost), By: caller.User.Name, Disposal: mq.DisposalOf(ctx),
+	}
+	if !req.DryRun {
+		o.Rate = req.Rate
 	}
 	for _, position := range req.Positions {
 		o.Seqs = append(o.Seqs, mq.Seq(position))
@@ -82,7 +85,9 @@ func (mv *Mover) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue
 	if err != nil {
 		return "", err
 	}
-	mv.Log.Info("moving messages", "vhost", q.VHost, "queue", q.Name, "to", describeDestination(&o), "move", number)
+	if !o.DryRun {
+		mv.Log.Info("moving messages", "vhost", q.VHost, "queue", q.Name, "to", describeDestination(&o), "move", number)
+	}
 	return mv.moveID(number), nil
 }
 
@@ -108,8 +113,12 @@ func (mv *Mover) moveID(number uint64) string {
 	return fmt.Sprintf("%d-%d", incarnation, number)
 }
 
-// Moves returns the running and recent moves of all nodes that respond.
+// Moves returns the running and recent moves of all nodes that respond, except dry runs that have ended.
 func (mv *Mover) Moves(ctx context.Context) []api.Move {
+	return slices.DeleteFunc(mv.allMoves(ctx), func(m api.Move) bool { return m.DryRun && m.Ended() })
+}
+
+func (mv *Mover) allMoves(ctx context.Context) []api.Move {
 	return listMoves.AppendAll(ctx, mv.Peers, mv.localMoves(), peers.Filter{})
 }
 
@@ -121,6 +130,7 @@ func (mv *Mover) localMoves() (moves []api.Move) {
 		m := api.Move{
 			ID: mv.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, User: p.Order.By, Node: mv.Name, To: describeDestination(p.Order), State: string(p.State),
 			Moved: p.Moved, Total: p.Total, Failed: p.Stayed, Taken: p.Taken, Reason: p.Reason, BeganMs: p.Began.UnixMilli(), Copy: p.Order.Copy,
+			DryRun: p.Order.DryRun,
 		}
 		if m.Ended() {
 			m.EndedMs = p.Ended.UnixMilli()
@@ -145,7 +155,7 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	var err error
 	switch {
 	case !running:
-		moves = mv.Moves(ctx) // the View may be older than the incarnation
+		moves = mv.allMoves(ctx) // the View may be older than the incarnation
 	case node != mv.ID:
 		moves, err = listMoves.Fetch(ctx, mv.Peers, string(node), peers.Filter{})
 	}

@@ -50,7 +50,7 @@ func (s Trash) planReplay(ctx context.Context, caller api.Caller, q *meta.Queue,
 		return nil, err
 	}
 
-	options := trash.ReplayOptions{Since: time.UnixMilli(max(o.SinceMs, rights.ownSinceMs())), To: o.To, Force: o.Force}
+	options := trash.ReplayOptions{Since: time.UnixMilli(max(o.SinceMs, rights.ownSinceMs())), To: o.To, Force: o.Force, Header: o.Header}
 	if o.UntilMs != math.MaxInt64 {
 		options.Until = time.UnixMilli(o.UntilMs)
 	}

@@ -170,7 +170,7 @@ const queueBatchSize = 256
 func (l Local) OwnQueues(visit func(*api.LedQueue)) {
 	l.Reporter.Broker.EachLedQueue(queueBatchSize, func(q *meta.Queue, st *shard.QueueStats) {
 		x := api.LedQueue{
-			VHost: q.VHost, Name: q.Name, Type: "classic", Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Messages: st.Messages,
+			VHost: q.VHost, Name: q.Name, Type: "classic", Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Messages: st.Messages, Waits: st.Waits,
 			Bytes:      api.QueueBytes{Ready: st.Bytes.Ready, Unacked: st.Bytes.Unacked, InMemory: st.Bytes.InMemory, MessagesInMemory: st.Bytes.MessagesInMemory},
 			Persistent: q.Owner == 0, QueueState: statistics.StateOf(st), Paused: q.IsPaused(), DeliveryRate: arguments.DeliveryRate(q),
 		}
@@ -213,7 +213,7 @@ func (r *Reporter) Stats() api.Stats {
 		Routed:  brokerStats.Shards.Enqueued,
 		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Revoked: brokerStats.Shards.Revoked, RepliesDropped: brokerStats.RepliesDropped,
 		LettersDropped: brokerStats.Shards.LettersDropped, Letters: brokerStats.Shards.Letters, LettersTaken: brokerStats.Shards.DeadLettered,
-		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: countUnreachable(v, up),
+		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: countUnreachable(v, up), Waits: brokerStats.Shards.Waits,
 	}
 	s.LeaderReachable = r.reachableLeaders(v, up)
 	s.QueuesWithoutLeader, s.EventsDropped = queuesWithoutLeader(v, s.LeaderReachable), r.EventsDropped()

@@ -180,7 +180,7 @@ func (m *Mover) execute(x *job) error {
 		if x.destinationFull {
 			return errNoProgress // these messages would overtake those that have stayed
 		}
-		if !x.Order.Delete && !m.awaitAlarms(x) {
+		if x.Order.enqueues() && !m.awaitAlarms(x) {
 			return nil
 		}
 		start, movedBefore := time.Now(), m.movedCount(x)
@@ -239,8 +239,7 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return err
 	}
 
-	ctx = mq.WithDisposal(mq.By(ctx, mq.Author{User: o.By}), o.Disposal)
-	outcome, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
+	outcome, err := m.relocate(ctx, o, b, seqs)
 	if err != nil {
 		return err
 	}
@@ -261,6 +260,27 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		return errNoProgress // later messages would fail too
 	}
 	return nil
+}
+
+// relocate moves the messages seqs of a batch. A dry run tells their outcomes from their states instead.
+func (m *Mover) relocate(ctx context.Context, o *Order, b batch, seqs []mq.Seq) (outcome Outcome, _ error) {
+	if !o.DryRun {
+		ctx = mq.WithDisposal(mq.By(ctx, mq.Author{User: o.By}), o.Disposal)
+		return m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
+	}
+
+	for _, message := range b.messages {
+		switch _, isPermitted := slices.BinarySearch(seqs, message.Seq); {
+		case !isPermitted:
+		case message.State == browse.Leaving:
+			outcome.Taken++
+		case message.State == browse.Unacked && !o.Copy, message.State == browse.Scheduled:
+			outcome.Held++
+		default:
+			outcome.Moved++
+		}
+	}
+	return outcome, nil
 }
 
 func (m *Mover) recordOutcome(x *job, outcome Outcome, stayed uint64, reason string) {
@@ -314,14 +334,16 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 	switch {
 	case o.DeadLetters != nil:
 		last, from = min(last, o.DeadLetters.Last), o.DeadLetters.First
-	case o.Search == "":
+	case !o.isSelective():
 		if err := m.updateTotal(x); err != nil {
 			return nil, err
 		}
 	}
 	return func() ([]browse.Message, error) {
 		for from != 0 && from <= last && !x.isCancelled() {
-			page, err := m.browsePage(o, browse.Query{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.needsContent()})
+			page, err := m.browsePage(o, browse.Query{
+				From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Header: o.Header, Bare: !o.isSelective() && !o.needsContent(),
+			})
 			if err != nil {
 				return nil, err
 			}
@@ -349,7 +371,7 @@ func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 		for len(seqs) > 0 && len(messages) < o.stepSize(m.stepMax) && !x.isCancelled() {
 			seq := seqs[0]
 			seqs = seqs[1:]
-			if !o.needsContent() {
+			if !o.needsContent() && !o.DryRun {
 				messages = append(messages, browse.Message{Seq: seq})
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // Order is an operator's request to move, copy or delete messages.
@@ -17,6 +18,7 @@ type Order struct {
 	Queue  *meta.Queue // the source
 	Seqs   []mq.Seq    // the messages; nil for all that are present at the start
 	Search string      // only messages that contain this text; "" for all
+	Header format.HeaderMatch
 	// DeadLetters, if not nil, selects a group of dead letters instead. Expected is the number of messages
 	// that were counted in that group. This node applies the selection and sends only positions to the
 	// leader.
@@ -30,6 +32,7 @@ type Order struct {
 	// Disposal says what becomes of deleted messages. Begin sets its Entry.
 	Disposal mq.Disposal
 	Force    bool // move although a length limit or a TTL of the destination then drops messages
+	DryRun   bool // count the messages that would be moved, and change nothing
 	Rate     int  // maximum messages per second; 0 is unlimited
 
 	// Permit holds the operator's rights. An order without one is internal, and is not checked.
@@ -47,6 +50,12 @@ func (o *Order) needsContent() bool {
 	toExchange := !o.Delete && o.To.Queue == ""
 	return o.Origin || toExchange || o.needsSizes || o.DeadLetters != nil || o.checksMessages()
 }
+
+// enqueues reports whether the order adds messages to queues.
+func (o *Order) enqueues() bool { return !o.Delete && !o.DryRun }
+
+// isSelective reports whether the order selects messages by their content.
+func (o *Order) isSelective() bool { return o.Search != "" || o.Header.IsSet() }
 
 // State is the status of an order.
 type State string

@@ -13,7 +13,7 @@ const (
 
 // moveAsRoomAllows moves a batch in parts that make no destination drop a message. It ends the order if there are none.
 func (m *Mover) moveAsRoomAllows(x *job, b batch) error {
-	if x.Order.Delete || x.Order.Force {
+	if !x.Order.enqueues() || x.Order.Force {
 		return m.moveBatch(x, b)
 	}
 

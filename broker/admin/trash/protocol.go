@@ -51,6 +51,8 @@ type Selection struct {
 	Entry   mq.TrashID
 	IsAcked bool
 	Period  queue.Period
+	// Among, unless it is nil, limits the messages of the period. It needs meta.LevelByHeader.
+	Among *queue.SeqSet
 }
 
 // Request is a request about the kept messages of a group.
@@ -112,6 +114,9 @@ func (r *Request) layout(c *fields.Codec) {
 	c.Bool(&r.SparesUndo)
 	if r.Action == Take {
 		r.Taking.layout(c)
+	}
+	if c.Follows(r.Selection.Among != nil) {
+		c.Target(&r.Selection.Among, (*queue.SeqSet).Layout)
 	}
 }
 

@@ -7,17 +7,23 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"warren/broker/browse"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/mq/format"
 )
+
+// matchesMax is the most messages that a replay may select by a header. One entry of the log names them all.
+const matchesMax = 500_000
 
 // ReplayOptions select the acknowledged messages of which a replay enqueues copies.
 type ReplayOptions struct {
 	Since, Until time.Time // a zero Until means the present
 	To           string    // a queue of the same vhost; empty for the queue itself
 	Force        bool      // replay although a limit may drop some
+	Header       format.HeaderMatch
 }
 
 // Replay is a planned or started replay.
@@ -55,17 +61,54 @@ func (s *Service) PlanReplay(ctx context.Context, vhost, name string, options Re
 	}
 	r.selection = Selection{IsAcked: true, Period: period}
 
-	report, err := s.ask(ctx, r.Queue.ID, r.Queue.Group, Request{Action: Inspect, Selection: r.selection})
-	if err != nil {
+	if err := s.measureReplay(ctx, r); err != nil {
 		return nil, err
 	}
-	r.Size, r.Period = report.Selected, report.Period
-	r.selection.Period.ToMs = min(period.ToMs, r.Period.ToMs) // the checks do not cover later acknowledgements
+	if options.Header.IsSet() && r.Messages > 0 {
+		if err := s.selectByHeader(ctx, r, options.Header); err != nil {
+			return nil, err
+		}
+	}
 
 	if options.Force || r.Messages == 0 {
 		return r, nil
 	}
 	return r, s.checkReplayLimits(ctx, r)
+}
+
+func (s *Service) measureReplay(ctx context.Context, r *Replay) error {
+	report, err := s.ask(ctx, r.Queue.ID, r.Queue.Group, Request{Action: Inspect, Selection: r.selection})
+	if err != nil {
+		return err
+	}
+
+	r.Size, r.Period = report.Selected, report.Period
+	r.selection.Period.ToMs = min(r.selection.Period.ToMs, r.Period.ToMs) // the checks do not cover later acknowledgements
+	return nil
+}
+
+// selectByHeader limits a measured replay to the messages with a header.
+func (s *Service) selectByHeader(ctx context.Context, r *Replay, header format.HeaderMatch) error {
+	var seqs []mq.Seq
+	for from := mq.Seq(1); from != 0; {
+		page, err := s.o.Browse(ctx, r.Queue, browse.Query{From: from, Count: matchesMax, Header: header, Acknowledged: true})
+		if err != nil {
+			return err
+		}
+		from = page.Next
+
+		for _, m := range page.Messages {
+			if m.AckedMs >= r.Period.FromMs && m.AckedMs <= r.Period.ToMs {
+				seqs = append(seqs, m.Seq)
+			}
+		}
+		if len(seqs) > matchesMax {
+			return mq.Errorf(mq.PreconditionFailed, "nothing was changed, because over %d messages have that header. Replay a shorter period", matchesMax)
+		}
+	}
+
+	r.selection.Among = new(queue.SeqSetOf(seqs))
+	return s.measureReplay(ctx, r)
 }
 
 func (r *Replay) checkQueues(vhost, name, to string) error {

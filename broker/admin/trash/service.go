@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/broker/browse"
 	"warren/broker/metadata"
 	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
@@ -48,6 +49,7 @@ type Options struct {
 	Log      *slog.Logger
 	Groups   func() []Group // this node's replicas
 	Quotas   func() map[string]blocking.Quota
+	Browse   func(context.Context, *meta.Queue, browse.Query) (browse.Page, error)
 	// CheckRoom is blocking.Table.CheckRoom.
 	CheckRoom func(mq.QueueID, mq.GroupID, int64) error
 	// LowOnMemory reports whether any node has a memory alarm.

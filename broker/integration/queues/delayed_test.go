@@ -23,10 +23,15 @@ import (
 
 func listDelayed(t *testing.T, h *brokertest.Cluster) []peer.Delayed {
 	t.Helper()
-	d, err := h.Nodes[2].Delayed(t.Context(), "/", "later", 1)
+	q, err := h.Nodes[2].DelayQueue("/", "later")
 	if err != nil {
 		t.Fatal(err)
 	}
+	d, err := h.Nodes[2].ListScheduled(t.Context(), q, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.SortFunc(d, func(a, b peer.Delayed) int { return cmp.Compare(a.Seq, b.Seq) })
 	return d
 }
 
@@ -167,7 +172,7 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 		if _, err := h.Nodes[1].DelayQueue("/", "none"); err == nil {
 			t.Error("no error for a missing exchange")
 		}
-		if _, err := h.Nodes[1].Delayed(t.Context(), "/", "amq.direct", 1); err == nil {
+		if _, err := h.Nodes[1].DelayQueue("/", "amq.direct"); err == nil {
 			t.Error("no error for an exchange of another type")
 		}
 	})

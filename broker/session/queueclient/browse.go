@@ -7,6 +7,7 @@ import (
 	"warren/broker/browse"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/remote"
 	"warren/mq"
 )
 
@@ -19,10 +20,7 @@ const (
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
 func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (result browse.Page, err error) {
-	if q.IsStream() {
-		return result, q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
-	}
-	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
+	if err := c.prepareBrowse(ctx, q, &query); err != nil {
 		return result, err
 	}
 	if query.Newest && query.From == 0 {
@@ -30,7 +28,7 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 	}
 	start, bytes, wanted := time.Now(), 0, query.Count
 	for {
-		page, err := peer.CallBrowse.Send(ctx, c.afterReturns(q, c.peers.ToQueueLarge(q.ID, c.locate(q))), query)
+		page, err := peer.CallBrowse.Send(ctx, c.toBrowse(q), query)
 		if err != nil {
 			return result, err
 		}
@@ -43,4 +41,35 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 		}
 		query.From, query.Skip, query.Count = page.Next, 0, wanted-uint64(len(result.Messages))
 	}
+}
+
+// Tally counts all messages of a queue that a query with CountBy selects. The queue may change meanwhile.
+func (c *Client) Tally(ctx context.Context, q *meta.Queue, query browse.Query) (result browse.Tally, err error) {
+	if err := c.prepareBrowse(ctx, q, &query); err != nil {
+		return result, err
+	}
+
+	for query.From = 1; query.From != 0; query.From = result.Next {
+		page, err := peer.CallTally.Send(ctx, c.toBrowse(q), query)
+		if err != nil {
+			return result, err
+		}
+		result.Extend(&page)
+	}
+	return result, nil
+}
+
+// prepareBrowse checks a query, and waits for this node's earlier publishes and settlements.
+func (c *Client) prepareBrowse(ctx context.Context, q *meta.Queue, query *browse.Query) error {
+	if q.IsStream() {
+		return q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
+	}
+	if query.ReadsHeaders() && c.meta.View().Level() < meta.LevelByHeader { // an older leader would select all messages
+		return mq.Errorf(mq.PreconditionFailed, "selecting or counting by a header needs feature level %d: finish the upgrade first", meta.LevelByHeader)
+	}
+	return c.outboxes.AwaitResults(ctx, c.GroupOf(q))
+}
+
+func (c *Client) toBrowse(q *meta.Queue) remote.Route {
+	return c.afterReturns(q, c.peers.ToQueueLarge(q.ID, c.locate(q)))
 }

@@ -9,18 +9,6 @@ import (
 	"warren/mq"
 )
 
-// Delayed lists up to 1000 messages of a delayed exchange in publishing order, starting at from.
-func (c *Client) Delayed(ctx context.Context, vhost, exchange string, from mq.Seq) ([]peer.Delayed, error) {
-	q, err := c.DelayQueue(vhost, exchange)
-	if err == nil {
-		err = c.CheckResponds(ctx, q)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return peer.CallDelayed.Send(ctx, c.To(q), from)
-}
-
 // ListScheduled lists up to 1000 scheduled messages of a queue, or of that of a delayed exchange, the earliest due first.
 // id, unless it is empty, selects one.
 func (c *Client) ListScheduled(ctx context.Context, q *meta.Queue, id string) ([]peer.Delayed, error) {

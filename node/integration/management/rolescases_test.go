@@ -131,6 +131,7 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text", input: `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, status: 200},
 		"POST queues/{vhost}/{queue}/get")
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text"}, "GET "+queue+"messages", "GET "+queue+"messages/{position}")
+	all.add(expectation{needs: persona.canUseObjects, input: "by=tenant"}, "GET "+queue+"counts")
 	all.add(expectation{needs: persona.canUseObjects, input: "close=true"}, "GET "+queue+"tail", "GET warren/exchanges/{vhost}/{exchange}/tail")
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.key"}, "GET "+delayed)
 	all.add(expectation{needs: persona.canAccessVHost}, "GET warren/waiting/{vhost}")
