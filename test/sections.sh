@@ -37,6 +37,7 @@ side_section long volumes 'real nodes that are restored from volume snapshots of
 side_section long chaos 'real nodes that are killed, frozen and restarted'
 side_section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
 side_section long deadletters 'a million dead letters wait for full queues, or have no destination, on nodes of 256 MiB'
+side_section long jobs 'five million jobs of one key, a million scheduled ones, and many keys and schedules, on nodes of 256 MiB'
 side_section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 side_section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 side_section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
@@ -444,6 +445,8 @@ section_links() {
 }
 
 section_deadletters() { process_test -timeout 30m -run TestMillionWaitingDeadLetters ./test/faults/envelope; }
+
+section_jobs() { process_test -timeout 30m -run "TestJobsAtScale/${ONLY:-}" ./test/faults/envelope; }
 
 section_transient() { process_test -timeout 30m -run TestTransientBacklogs ./test/faults/envelope; }
 

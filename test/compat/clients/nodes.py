@@ -114,6 +114,17 @@ class Nodes:
         with DIRECT.open(request, timeout=ASK_SECONDS) as answer:
             return json.load(answer)["offsets"]
 
+    def set_policy(self, name, queue, definition):
+        self._send_policy("PUT", name, {"pattern": f"^{queue}$", "apply-to": "queues", "definition": definition})
+
+    def clear_policy(self, name):
+        self._send_policy("DELETE", name, {})
+
+    def _send_policy(self, method, name, body):
+        url = f"http://127.0.0.1:{self.port(0) + HTTP_ABOVE}/api/policies/%2F/{name}"
+        headers = {"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "Content-Type": "application/json"}
+        DIRECT.open(urllib.request.Request(url, json.dumps(body).encode(), headers, method=method), timeout=ASK_SECONDS).close()
+
     def queue(self, name, i=0):
         """A queue in the status of node i, or None."""
         return next((q for q in self.status(i)["queues"] if q["name"] == name), None)

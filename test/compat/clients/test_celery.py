@@ -117,6 +117,21 @@ def test_tasks_for_later_do_not_hold_up_those_for_now(nodes, app, worker, journa
     programs.until(lambda: counts(nodes) == (0, 0), "every task is acknowledged")
 
 
+def test_the_queue_holds_tasks_for_later_beyond_a_short_timeout(nodes, app, worker, journal):
+    nodes.set_policy("eta", QUEUE, {"delivery-time-header": "eta", "consumer-timeout": 2000})
+    try:
+        worker("scheduled", 0)
+        tasks = range(2 * WINDOW)
+        for n in tasks:
+            celery_app.work.apply_async((n,), countdown=6)
+        assert counts(nodes) == (0, 0)
+        journal.await_done(tasks)
+        programs.until(lambda: counts(nodes) == (0, 0), "every task is acknowledged")
+        assert all(times == [False] for times in journal.done().values())
+    finally:
+        nodes.clear_policy("eta")
+
+
 def test_results_events_and_control_cross_nodes(nodes, app, worker):
     seen = []
     with app.connection_for_read() as connection:

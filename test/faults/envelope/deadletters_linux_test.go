@@ -1,13 +1,10 @@
 package envelope
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,11 +24,8 @@ const (
 
 // letterRun is a cluster whose queue "source" dead-letters to its full queues in turn, or to none.
 type letterRun struct {
-	*testing.T
-	cluster *harness.Cluster
-	full    []string
-	pids    [3]atomic.Int64
-	peak    atomic.Int64 // of any node's memory, in the current phase
+	*smallCluster
+	full []string
 }
 
 // TestMillionWaitingDeadLetters is run by ./test.sh deadletters.
@@ -59,16 +53,7 @@ func TestMillionWaitingDeadLetters(t *testing.T) {
 }
 
 func startLetterRun(t *testing.T, full ...string) *letterRun {
-	r := &letterRun{T: t, full: full}
-	r.cluster = harness.New(t, len(r.pids), "--disk-ballast", "1MiB")
-	for i := range r.pids {
-		r.cluster.Node(i + 1).Env(fmt.Sprint("WARREN_TOTAL_MEMORY=", memoryLimit))
-		r.startNode(i + 1)
-	}
-	r.cluster.WaitReady()
-	var watcher sync.WaitGroup
-	watcher.Go(func() { r.watchMemory(t.Context()) })
-	t.Cleanup(watcher.Wait)
+	r := &letterRun{startSmallCluster(t), full}
 	ch := r.channel()
 	args := amqp091.Table{"x-dead-letter-exchange": "amq.topic"}
 	if len(full) > 0 {
@@ -83,43 +68,11 @@ func startLetterRun(t *testing.T, full ...string) *letterRun {
 	return r
 }
 
-func (r *letterRun) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
-func (r *letterRun) channel() *amqp091.Channel { return client.Channel(r, r.cluster.Node(1).URL()) }
-
-func (r *letterRun) startNode(i int) {
-	r.cluster.Node(i).Start()
-	r.pids[i-1].Store(int64(r.cluster.Node(i).PID()))
-}
-
 func (r *letterRun) declareDestination(queue, key string, args amqp091.Table) {
 	ch := client.Channel(r, r.cluster.Node(2).URL()) // so that another node leads it
 	_, err := ch.QueueDeclare(queue, true, false, false, false, args)
 	r.must(err)
 	r.must(ch.QueueBind(queue, key, "amq.topic", false, nil))
-}
-
-func (r *letterRun) watchMemory(ctx context.Context) {
-	for sleep(ctx, memoryPeriod) {
-		for i := range r.pids {
-			r.peak.Store(max(r.peak.Load(), harness.Memory(int(r.pids[i].Load()), "RssAnon")))
-		}
-	}
-}
-
-func (r *letterRun) phase(name string, run func()) {
-	start := time.Now()
-	run()
-	peak := r.peak.Swap(0)
-	r.Logf("%s: %.0f s, %d MiB", name, time.Since(start).Seconds(), peak>>20)
-	if peak > memoryLimit {
-		r.Errorf("while %s, a node used more than %d MiB", name, memoryLimit>>20)
-	}
 }
 
 func (r *letterRun) consume(ch *amqp091.Channel, queue string) <-chan amqp091.Delivery {
@@ -186,8 +139,7 @@ func (r *letterRun) awaitAllWaiting(node int) {
 func (r *letterRun) killSourceLeader() {
 	r.awaitAllWaiting(1)
 	leader := r.cluster.Leader(1, "source")
-	r.pids[leader-1].Store(0)
-	r.cluster.Node(leader).Kill()
+	r.killNode(leader)
 	r.awaitAllWaiting(leader%len(r.pids) + 1)
 	r.startNode(leader)
 	r.cluster.WaitReady()

@@ -130,7 +130,7 @@ func Generate(seed uint64) Load {
 	if g.oneIn(3) {
 		l = withPolling(l)
 	}
-	return addChange(addKeeping(l, seed), seed)
+	return addJobs(addChange(addKeeping(l, seed), seed), seed)
 }
 
 // withPolling lets the consumers use basic.get, for as many messages as the cost limit allows. It returns l if they
@@ -245,6 +245,7 @@ func (l Load) nearestFeasible() Load {
 	}
 	l.fitKeeping()
 	l.fitChange()
+	l.fitJobs()
 	return l
 }
 

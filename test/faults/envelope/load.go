@@ -31,6 +31,7 @@ type Load struct {
 	Relay       int // workers pass the messages on to the exchange in atomic transactions of this size; 0 for none
 	UrgentEvery int // one in this many messages has high priority; 0 disables priorities
 	Keys        int // the queues are ordered by key, and the messages use this many keys in turn; 0 for none
+	Concurrency int // the messages of a key that may be out at once
 	TTL         int // in milliseconds; 0 for none
 	Limit       int // maximum length of each queue; 0 for none
 	DeadLimit   int // maximum length of the dead-letter queue, for which at-least-once dead letters wait; 0 for none
@@ -46,6 +47,7 @@ type Load struct {
 	Kind            string
 	Subscribers     string // the kind of MQTT subscribers; none in loads of other protocols
 	Overflow        string
+	DelayedBy       string // what holds the messages during the Delay
 	DeadLetterKind  string // the kind of the dead-letter queue
 	Link            string // the kind of link that feeds each queue from another vhost
 	PublishMode     string
@@ -82,6 +84,8 @@ const (
 	startEarly, startLate                          = "early", "late" // before or after publishing
 
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
+
+	delayedByExchange, delayedByQueue = "exchange", "queue" // in a queue, each message has an ID
 
 	fetchConsume, fetchGet = "consume", "get"
 
@@ -153,6 +157,7 @@ func (l *Load) fields() []field {
 		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0), option("beside", &l.Beside, none, besideAbsence, besideMoves),
 		number("keep", &l.Keep, 0), number("rounds", &l.Rounds, 0), option("recall", &l.Recall, none, recallUndo, recallReplay),
 		option("change", &l.Change, none, changeLimit, changePriority, changeSingle, changeDurable), number("redeclarers", &l.Redeclarers, 0),
+		number("concurrency", &l.Concurrency, 1), option("delayed", &l.DelayedBy, delayedByExchange, delayedByQueue),
 	}
 }
 
@@ -326,7 +331,9 @@ func (l Load) estimatedCost() time.Duration {
 	if l.flood != "" {
 		total += float64(30 * time.Second) // mostly for the garbage collector
 	}
-	if l.Delay > 0 {
+	if l.DelayedBy == delayedByQueue {
+		total += copies * (transfer*hops + stored)
+	} else if l.Delay > 0 {
 		total += messages * (transfer*hops + stored)
 	}
 	if l.DeadLetterKind != none {

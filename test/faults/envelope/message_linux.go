@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"warren/mq"
 	"warren/mq/basic"
@@ -23,6 +24,8 @@ const (
 	keyHeader   = "key"
 	keyPrefix   = "key#"
 	keyTemplate = keyPrefix + "00000000"
+	// So has its x-schedule-id.
+	schedulePrefix = "job#"
 )
 
 // messageCodec builds and checks the messages of a load. All bodies are equal, except that each starts with
@@ -53,7 +56,10 @@ func (m messageCodec) properties(priority uint8) basic.Properties {
 	if priority > 0 {
 		p.Present, p.Priority = p.Present|basic.HasPriority, priority
 	}
-	if m.load.Delay > 0 {
+	if m.load.DelayedBy == delayedByQueue { // all messages of a connection are due at once
+		dueMs := time.Now().UnixMilli() + int64(m.load.Delay)
+		p.Present, p.Headers = p.Present|basic.HasHeaders, mq.Table{{Key: "x-opt-delivery-time", Value: dueMs}, {Key: "x-schedule-id", Value: schedulePrefix + "00000000"}}
+	} else if m.load.Delay > 0 {
 		p.Present, p.Headers = p.Present|basic.HasHeaders, mq.Table{{Key: format.DelayHeader, Value: int64(m.load.Delay)}}
 	}
 	if m.load.Keys > 0 {
@@ -69,6 +75,9 @@ func (m messageCodec) writeNumber(encoded []byte, bodyOffset, number int) {
 	copy(encoded[bytes.Index(encoded, []byte(idPrefix))+len(idPrefix):], text[:])
 	if m.load.Size >= numberDigits {
 		copy(encoded[bodyOffset:], text[:])
+	}
+	if m.load.DelayedBy == delayedByQueue {
+		copy(encoded[bytes.Index(encoded, []byte(schedulePrefix))+len(schedulePrefix):], text[:])
 	}
 	if m.load.Keys > 0 {
 		text = encodeNumber(number % m.load.Keys)

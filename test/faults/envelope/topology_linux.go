@@ -49,6 +49,7 @@ func (l Load) declarations(queue int) []wire.Method {
 	addArgumentIf(l.UrgentEvery > 0, "x-max-priority", int64(highPriority))
 	addArgumentIf(l.Rate > 0, "x-max-delivery-rate", int64(l.Rate))
 	addArgumentIf(l.Keys > 0, "x-group-header", keyHeader)
+	addArgumentIf(l.Concurrency > 1, "x-group-concurrency", int64(l.Concurrency))
 	addArgumentIf(l.TTL > 0, "x-message-ttl", int64(l.TTL))
 	addArgumentIf(l.Limit > 0, "x-max-length", int64(l.Limit))
 	addArgumentIf(l.Limit > 0, "x-overflow", l.Overflow)
@@ -76,7 +77,7 @@ func (r *run) declareTopology() {
 		r.addVHost(linkVHost)
 	}
 	input := &wire.ExchangeDeclare{Exchange: inputExchange, Type: "fanout", Durable: true}
-	if l.Delay > 0 {
+	if l.Delay > 0 && l.DelayedBy == delayedByExchange {
 		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
 	}
 	r.call(l.sourceVHost(), input)

@@ -83,7 +83,9 @@ func (p *program) propertiesOf(m *model.Message) basic.Properties {
 	addIf(m.Due != 0, "x-opt-delivery-time", p.Epoch.Add(m.Due).UnixMilli())
 	addIf(m.ID != "", "x-schedule-id", m.ID)
 	addIf(m.Op == ops.Cancel, "x-schedule-cancel", true)
-	addIf(m.Op == ops.Recur, "x-schedule", fmt.Sprintf("@every %dms", ops.IntervalMs))
+	addIf(m.Op == ops.Recur && !p.history.HasCron, "x-schedule", fmt.Sprintf("@every %dms", ops.IntervalMs))
+	addIf(m.Op == ops.Recur && p.history.HasCron, "x-schedule", fmt.Sprintf("*/%d * * * * *", ops.IntervalMs/1000))
+	addIf(m.Op == ops.Recur && p.history.HasCron, "x-schedule-zone", "Asia/Kathmandu")
 	if m.TTL > 0 {
 		properties.Present |= basic.HasExpiration
 		properties.Expiration = strconv.FormatInt(m.TTL.Milliseconds(), 10)
@@ -221,9 +223,9 @@ func (w *worker) run(tag int) error {
 	}
 }
 
-// readDeaths reads the dead letters, and leaves them in their queue.
-func (p *program) readDeaths(node int) error {
-	s, err := remote.Connect(p.Clusters[0], node, p.vhost, wire.BasicConsume{Queue: deadQueue})
+// readAll reads the messages of a queue, and leaves them there.
+func (p *program) readAll(node int, queue string, record func(*model.History, *model.Message, mq.Table)) error {
+	s, err := remote.Connect(p.Clusters[0], node, p.vhost, wire.BasicConsume{Queue: queue})
 	if err != nil {
 		return err
 	}
@@ -239,10 +241,12 @@ func (p *program) readDeaths(node int) error {
 		if err != nil {
 			return err
 		}
-		deaths, _ := headers.Get("x-death")
-		at, _ := deaths.([]any)[0].(mq.Table).Get("time")
-		p.record(func(h *model.History) {
-			h.Deaths = append(h.Deaths, model.Death{Message: m, At: at.(time.Time).Sub(p.Epoch)})
-		})
+		p.record(func(h *model.History) { record(h, m, headers) })
 	}
+}
+
+func (p *program) recordDeath(h *model.History, m *model.Message, headers mq.Table) {
+	deaths, _ := headers.Get("x-death")
+	at, _ := deaths.([]any)[0].(mq.Table).Get("time")
+	h.Deaths = append(h.Deaths, model.Death{Message: m, At: at.(time.Time).Sub(p.Epoch)})
 }

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	jobQueue, deadQueue, delayedExchange = "jobs", "dead", "later"
+	jobQueue, deadQueue, copyQueue, delayedExchange = "jobs", "dead", "copies", "later"
 
 	retryPause = 500 * time.Millisecond
 	// retryTimeout is longer than the faults.
@@ -81,9 +81,16 @@ func (p *program) run(s ops.Step) {
 		from := p.Now()
 		_ = p.request(s.Node, http.MethodPost, api.ControlPath, api.Request{Verb: "move_queue", VHost: p.vhost, Args: []string{jobQueue}}, nil)
 		p.record(func(h *model.History) { h.Faults = append(h.Faults, timeline.Span{From: from, To: p.Now()}) })
+	case ops.Replay:
+		_ = p.replay(s.Node) // the last one must succeed
 	default:
 		_ = p.publish(s) // the history shows which messages are confirmed
 	}
+}
+
+func (p *program) replay(node int) error {
+	order := map[string]any{"since": "1h", "header": keyHeader + "=" + ops.ReplayedKey, "to": copyQueue}
+	return p.request(node, http.MethodPost, "/api/warren/queues/"+p.vhost+"/"+jobQueue+"/replay", order, nil)
 }
 
 func (w *workload) Wait() { w.steps.Wait() }
@@ -178,8 +185,12 @@ func (p *program) declare(node int) error {
 	if p.history.HasTimeout {
 		arguments = append(arguments, mq.Field{Key: "x-consumer-timeout", Value: int64(ops.TimeoutMs)})
 	}
+	if p.history.KeepsAcks {
+		arguments = append(arguments, mq.Field{Key: "x-keep-acknowledged", Value: "2h"})
+	}
 
 	return remote.CallOnce(p.Clusters[0], node, p.vhost,
+		wire.QueueDeclare{Queue: copyQueue, Durable: true},
 		wire.QueueDeclare{Queue: deadQueue, Durable: true},
 		wire.QueueDeclare{Queue: jobQueue, Durable: true, Arguments: arguments},
 		wire.ExchangeDeclare{Exchange: delayedExchange, Type: "x-delayed-message", Durable: true, Arguments: mq.Table{{Key: "x-delayed-type", Value: "fanout"}}},
@@ -194,5 +205,12 @@ func (p *program) finish(node int) error {
 	if !p.work(ops.Step{Node: node, Count: jobsMax}, finalPatience) {
 		return errors.New("the last worker has not become idle")
 	}
-	return p.readDeaths(node)
+	if err := p.readAll(node, deadQueue, p.recordDeath); err != nil || !p.history.KeepsAcks {
+		return err
+	}
+
+	if err := p.replay(node); err != nil {
+		return err
+	}
+	return p.readAll(node, copyQueue, func(h *model.History, m *model.Message, _ mq.Table) { h.Copies = append(h.Copies, m) })
 }

@@ -36,6 +36,7 @@ func Check(h *History) []Violation {
 		}
 	}
 	c.checkOccurrences()
+	c.checkCopies()
 	return c.violations
 }
 
@@ -173,6 +174,22 @@ func (c *checker) checkFairness(m *Message) {
 			if turns[d.Key]++; turns[d.Key] == 2 {
 				c.fail("fairness", "the key %q had its second turn at %v, while m%d was waiting", d.Key, d.At, m.Number)
 			}
+		}
+	}
+}
+
+// checkCopies checks that the replays have copied the acknowledged jobs of their key, and no others.
+func (c *checker) checkCopies() {
+	for _, m := range c.Copies {
+		if m.Key != ops.ReplayedKey || c.firstDelivery(m) == Never {
+			c.fail("origin", "a replay has copied m%d", m.Number)
+		}
+	}
+
+	for _, d := range c.Deliveries {
+		isAcknowledged := d.isCommitted() && !d.Fails && !c.HasTimeout // a late one may not count
+		if c.KeepsAcks && isAcknowledged && d.Key == ops.ReplayedKey && !slices.Contains(c.Copies, d.Message) {
+			c.fail("conservation", "the last replay lacks %v", d.Job)
 		}
 	}
 }

@@ -20,6 +20,7 @@ type History struct {
 	Messages   []*Message
 	Deliveries []*Delivery // from the queue of jobs, in the order of their arrival
 	Deaths     []Death
+	Copies     []*Message      // from replays, of which the last follows all deliveries
 	Idle       []timeline.Span // a worker has waited for a job
 	Faults     []timeline.Span // and moves
 }

@@ -1,6 +1,9 @@
 package ops
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+	"slices"
+)
 
 func pick[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
 
@@ -13,6 +16,11 @@ func Generate(r *rand.Rand, program int) (Program, []Step) {
 		s := &steps[i]
 		*s = drawStep(r)
 		s.Program, s.Node, s.PauseMs = program, r.IntN(3), pick(r, 0, 0, 5, 200, 700, 2000)
+	}
+
+	p.HasCron, p.KeepsAcks = r.IntN(2) == 0, r.IntN(3) == 0
+	if p.KeepsAcks {
+		steps = slices.Insert(steps, len(steps)/2+r.IntN(len(steps)/2), Step{Op: Replay, Program: program, Node: r.IntN(3), Async: true})
 	}
 	return p, steps
 }

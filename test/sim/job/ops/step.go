@@ -12,6 +12,7 @@ const (
 	Cancel   Op = "cancel"   // an ID
 	Work     Op = "work"     // up to Count jobs, one at a time
 	Move     Op = "move"     // the queue, to another group
+	Replay   Op = "replay"   // the acknowledged jobs of ReplayedKey, to another queue
 )
 
 // The settings of every program, in milliseconds.
@@ -24,6 +25,9 @@ const (
 // Guest is the Key of a job that has a key of its own.
 const Guest = "guest"
 
+// ReplayedKey is the key whose jobs a Replay selects.
+const ReplayedKey = "ann"
+
 // Clock is the ID of the job that recurs.
 const Clock = "clock"
 
@@ -32,6 +36,8 @@ type Program struct {
 	Concurrency int
 	HasTimeout  bool `json:",omitempty"`
 	HasExchange bool `json:",omitempty"` // the jobs with an ID wait in a delayed exchange
+	HasCron     bool `json:",omitempty"` // a cron expression with a zone gives the interval
+	KeepsAcks   bool `json:",omitempty"`
 }
 
 // Step is one action.
