@@ -37,7 +37,7 @@ services:
     ports: ["127.0.0.1:5674:5672", "127.0.0.1:15674:15672"]
     volumes: ["warren3:/var/lib/warren"]
   prometheus:
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.17.1
     restart: always
     ports: ["127.0.0.1:9090:9090"]
     volumes:
@@ -45,7 +45,7 @@ services:
       - ./prometheus/warren.rules.yml:/etc/prometheus/warren.rules.yml:ro
       - prometheus:/prometheus
   grafana:
-    image: grafana/grafana:12.1.0
+    image: grafana/grafana:13.3.1
     restart: always
     ports: ["127.0.0.1:3000:3000"]
     environment: {GF_AUTH_ANONYMOUS_ENABLED: "true", GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/warren.json}
