@@ -95,7 +95,7 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 		err = auth.Denial("the username is empty")
 	}
 	if err == nil {
-		err = b.withConn(ctx, userBind, true, func(*ldap.Conn) error { return nil })
+		_, err = b.ask(ctx, request{id: userBind, rebind: true})
 	}
 	if err == nil && !lookupFirst {
 		err = b.resolveDN(ctx, user, userBind, values)
@@ -148,13 +148,7 @@ func (b *Backend) search(ctx context.Context, bind identity, base string, scope 
 		attributes = []string{"1.1"} // request no attributes (RFC 4511 §4.5.1.8)
 	}
 	r := ldap.NewSearchRequest(base, scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil)
-	err = b.withConn(ctx, bind, false, func(c *ldap.Conn) error {
-		result, err := c.Search(r)
-		if err == nil {
-			entries = result.Entries
-		}
-		return err
-	})
+	entries, err = b.ask(ctx, request{id: bind, search: r})
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
 		return nil, nil
 	}

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-ldap/ldap/v3"
-
 	"warren/mq"
 )
 
@@ -213,24 +211,20 @@ func TestPoolReusesAndReplacesConnections(t *testing.T) {
 func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	d := startDirectory(t, nil, false)
 	b := d.newBackend(func(*Config) {})
-	var openConns func(n int) error
-	openConns = func(n int) error {
-		if n == 0 {
-			return nil
+	for range 3 {
+		c, err := b.dial(t.Context(), b.config.Servers[0])
+		if err != nil {
+			t.Fatal(err)
 		}
-		return b.withConn(t.Context(), identity{}, true, func(*ldap.Conn) error { return openConns(n - 1) })
-	}
-	if err := openConns(3); err != nil || d.dials.Load() != 3 {
-		t.Fatalf("connections = %d, err = %v; want 3", d.dials.Load(), err)
+		if _, err := c.do(t.Context(), request{rebind: true}); err != nil {
+			t.Fatal(err)
+		}
+		b.put(c)
 	}
 	d.stallConnections()
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	err := b.withConn(ctx, identity{}, false, func(c *ldap.Conn) error {
-		cancel() // the time runs out during the request
-		c.SetTimeout(time.Millisecond)
-		return c.UnauthenticatedBind("")
-	})
+	_, err := b.ask(ctx, request{rebind: true})
 	if got := describeError(err); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
 		t.Errorf("request on a stale connection: got %q, want no response", got)
 	}

@@ -25,59 +25,70 @@ type bindRejectedError struct{ error }
 type pool struct {
 	config    *Config
 	tlsConfig *tls.Config
-	slots     chan struct{} // a semaphore that limits the connections in use
+	slots     chan struct{} // a semaphore that limits the concurrent requests
 
-	mu     sync.Mutex
-	idle   []*conn // guarded by mu
-	closed bool    // guarded by mu
+	mu       sync.Mutex
+	idle     []*conn              // guarded by mu
+	closed   bool                 // guarded by mu
+	failedAt map[string]time.Time // when a server last left a request unanswered; guarded by mu
 }
 
 // conn is used by one goroutine at a time.
 type conn struct {
 	*ldap.Conn
+	socket    net.Conn
+	server    string
 	boundAs   identity
 	idleTimer *time.Timer // closes the connection after IdleTimeout
 }
 
 func newPool(c *Config, tlsConfig *tls.Config) *pool {
-	return &pool{config: c, tlsConfig: tlsConfig, slots: make(chan struct{}, c.PoolSize)}
+	return &pool{config: c, tlsConfig: tlsConfig, slots: make(chan struct{}, c.PoolSize), failedAt: map[string]time.Time{}}
 }
 
-// withConn calls f with a connection that is bound as id. If rebind is set, the directory checks the password
-// even if the connection is already bound as id. A reused connection that turns out to be broken is replaced.
-func (p *pool) withConn(ctx context.Context, id identity, rebind bool, f func(*ldap.Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
-	defer cancel()
-	select {
-	case p.slots <- struct{}{}:
-		defer func() { <-p.slots }()
-	case <-ctx.Done():
-		return fmt.Errorf("all %d connections to the LDAP server are in use (auth_ldap.connection_pool_size)", cap(p.slots))
-	}
+// send sends a request to one server. A reused connection that turns out to be broken is replaced.
+func (p *pool) send(ctx context.Context, server string, r request) response {
 	for {
-		c, reused, err := p.get(ctx, id)
+		c, reused, err := p.get(ctx, server, r.id)
 		if err != nil {
-			return err
+			return response{err: fmt.Errorf("LDAP server %s: %w", server, err), isUnanswered: true}
 		}
-		deadline, _ := ctx.Deadline()
-		c.SetTimeout(max(time.Until(deadline), time.Millisecond))
-		if err = c.bindAs(id, rebind); err == nil {
-			err = f(c.Conn)
-		}
-		switch {
-		case !c.IsClosing() && !ldap.IsErrorWithCode(err, ldap.ErrorNetwork):
+
+		entries, err := c.do(ctx, r)
+		isBroken := c.IsClosing() || ldap.IsErrorWithCode(err, ldap.ErrorNetwork)
+		isUnavailable := ldap.IsErrorAnyOf(err, ldap.LDAPResultUnavailable, ldap.LDAPResultBusy)
+		if !isBroken && !isUnavailable {
 			p.put(c)
-			return err
-		case reused && ctx.Err() == nil: // the server closed it while it was idle
-			c.Close()
-			continue
+			return response{server: server, entries: entries, err: err}
 		}
+
 		c.Close()
-		if reused {
-			p.closeIdle() // the server may be gone, and each idle connection would time out too
+		switch {
+		case isUnavailable:
+			return response{err: fmt.Errorf("LDAP server %s: %v", server, err), isUnanswered: true}
+		case !reused || ctx.Err() != nil: // otherwise the server has closed it while it was idle
+			return response{err: fmt.Errorf("the LDAP server does not respond: %s: %v", server, err), isUnanswered: true}
 		}
-		return fmt.Errorf("the LDAP server does not respond: %v", err)
 	}
+}
+
+// do runs a request, and closes the connection if ctx ends meanwhile.
+func (c *conn) do(ctx context.Context, r request) ([]*ldap.Entry, error) {
+	stop := context.AfterFunc(ctx, func() { c.socket.Close() })
+	defer func() {
+		if !stop() {
+			c.Close()
+		}
+	}()
+
+	if err := c.bindAs(r.id, r.rebind); err != nil || r.search == nil {
+		return nil, err
+	}
+	result, err := c.Search(r.search)
+	if err != nil {
+		return nil, err
+	}
+	return result.Entries, nil
 }
 
 // bindAs binds the connection as id, unless it already is and rebind is false.
@@ -100,26 +111,33 @@ func (c *conn) bindAs(id identity, rebind bool) error {
 	return err
 }
 
-// get returns an idle connection, preferably one bound as id, or opens a new one.
-func (p *pool) get(ctx context.Context, id identity) (c *conn, reused bool, err error) {
-	p.mu.Lock()
-	for len(p.idle) > 0 && c == nil {
-		i := slices.IndexFunc(p.idle, func(c *conn) bool { return c.boundAs == id })
-		if i < 0 {
-			i = len(p.idle) - 1
-		}
-		c = p.idle[i]
-		p.idle = slices.Delete(p.idle, i, i+1)
-		if !c.idleTimer.Stop() || c.IsClosing() {
-			c = nil // it has timed out or is closing
-		}
-	}
-	p.mu.Unlock()
-	if c != nil {
+// get returns an idle connection to a server, preferably one bound as id, or opens a new one.
+func (p *pool) get(ctx context.Context, server string, id identity) (c *conn, reused bool, err error) {
+	if c = p.takeIdle(server, id); c != nil {
 		return c, true, nil
 	}
-	c, err = p.open(ctx)
+	c, err = p.dial(ctx, server)
 	return c, false, err
+}
+
+func (p *pool) takeIdle(server string, id identity) *conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for {
+		i := slices.IndexFunc(p.idle, func(c *conn) bool { return c.server == server && c.boundAs == id })
+		if i < 0 {
+			i = slices.IndexFunc(p.idle, func(c *conn) bool { return c.server == server })
+		}
+		if i < 0 {
+			return nil
+		}
+
+		c := p.idle[i]
+		p.idle = slices.Delete(p.idle, i, i+1)
+		if c.idleTimer.Stop() && !c.IsClosing() {
+			return c
+		}
+	}
 }
 
 // put returns a connection to the pool for at most IdleTimeout.
@@ -139,41 +157,23 @@ func (p *pool) Close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.closeIdle()
+	for _, server := range p.config.Servers {
+		p.closeIdle(server)
+	}
 }
 
-func (p *pool) closeIdle() {
-	p.mu.Lock()
-	idle := p.idle
-	p.idle = nil
-	p.mu.Unlock()
-	for _, c := range idle {
-		c.idleTimer.Stop()
+func (p *pool) closeIdle(server string) {
+	for c := p.takeIdle(server, identity{}); c != nil; c = p.takeIdle(server, identity{}) {
 		c.Close()
 	}
 }
 
-// open connects to the first server that responds.
-func (p *pool) open(ctx context.Context) (*conn, error) {
-	var errs []error
-	for i, server := range p.config.Servers {
-		deadline, _ := ctx.Deadline()
-		dialCtx, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(p.config.Servers)-i))
-		c, err := p.dial(dialCtx, server)
-		cancel()
-		if err == nil {
-			return &conn{Conn: c}, nil
-		}
-		errs = append(errs, fmt.Errorf("LDAP server %s: %w", server, err))
-	}
-	return nil, errors.Join(errs...)
-}
-
-func (p *pool) dial(ctx context.Context, server string) (*ldap.Conn, error) {
+func (p *pool) dial(ctx context.Context, server string) (*conn, error) {
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(server, strconv.Itoa(p.config.port())))
 	if err != nil {
 		return nil, errors.New(err.Error()) // not wrapped, so that callers do not mistake a dial timeout for their own
 	}
+	socket := raw
 	tlsConfig := p.tlsConfig.Clone()
 	if tlsConfig.ServerName == "" {
 		tlsConfig.ServerName = server
@@ -197,5 +197,5 @@ func (p *pool) dial(ctx context.Context, server string) (*ldap.Conn, error) {
 		}
 	}
 	raw.SetDeadline(time.Time{})
-	return c, nil
+	return &conn{Conn: c, socket: socket, server: server}, nil
 }

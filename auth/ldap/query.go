@@ -277,16 +277,12 @@ func (p pattern) evalStrings(env *queryEnv, expand expandFunc) ([]string, error)
 	return []string{s}, err
 }
 
-func (a attributeValue) evalStrings(env *queryEnv, _ expandFunc) (values []string, err error) {
+func (a attributeValue) evalStrings(env *queryEnv, _ expandFunc) ([]string, error) {
 	dn, err := a.dn.expandDN(env.values)
 	if err != nil {
 		return nil, err
 	}
-	entries, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter, a.name)
-	for _, e := range entries {
-		values = append(values, e.GetEqualFoldAttributeValues(a.name)...)
-	}
-	return values, err
+	return env.readAttribute(dn, a.name)
 }
 
 const matchAllFilter = "(objectClass=*)"

@@ -144,7 +144,7 @@ func (k *keyCache) verify(ctx context.Context, jws *jose.JSONWebSignature) (clai
 	for _, refresh := range []bool{false, true} { // on a mismatch, refresh: the provider may have replaced the key
 		keys, err := k.findKeys(ctx, keyID, refresh)
 		if errors.Is(err, errUnknownKey) {
-			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", keyID, k.provider.displayName())
+			return nil, k.unknownKeyError(keyID)
 		}
 		if err != nil {
 			return nil, &keyFetchError{err}

@@ -17,7 +17,7 @@ func (c claims) authorizationDetailScopes(s *Server) (scopes []string) {
 		}
 		actions := stringOrList(detail["actions"])
 		for _, location := range stringOrList(detail["locations"]) {
-			resource, ok := parseLocation(location, s.ID)
+			resource, ok := parseLocation(location, s.ID, s.syntax())
 			if !ok {
 				continue
 			}
@@ -48,7 +48,7 @@ func stringOrList(v any) []string {
 // the location does not match the cluster. It also returns false for a malformed attribute: a missing
 // attribute means *, so skipping the attribute would grant more access. Only leading segments without a colon
 // are skipped, as in vrn/cluster:a.
-func parseLocation(location, cluster string) (resource string, ok bool) {
+func parseLocation(location, cluster string, s syntax) (resource string, ok bool) {
 	attributes := map[string]string{}
 	for part := range strings.SplitSeq(strings.TrimSuffix(location, "/"), "/") {
 		name, value, hasColon := strings.Cut(part, ":")
@@ -61,8 +61,10 @@ func parseLocation(location, cluster string) (resource string, ok bool) {
 		attributes[name] = value
 	}
 	queue, exchange := attributes["queue"], attributes["exchange"]
-	if queue != "" && exchange != "" && queue != exchange || !pattern(attributes["cluster"]).matches(cluster, "") {
+	if queue != "" && exchange != "" && queue != exchange || !s.matches(attributes["cluster"], cluster, "") {
 		return "", false
 	}
-	return cmp.Or(attributes["vhost"], "*") + "/" + cmp.Or(queue, exchange, "*") + "/" + cmp.Or(attributes["routing-key"], "*"), true
+
+	all := s.anything()
+	return cmp.Or(attributes["vhost"], all) + "/" + cmp.Or(queue, exchange, all) + "/" + cmp.Or(attributes["routing-key"], all), true
 }

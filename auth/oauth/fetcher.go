@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"warren/internal/textfile"
 )
@@ -24,6 +25,7 @@ type fetcher struct{ client *http.Client }
 // newFetcher returns a fetcher with the TLS settings of p.
 func newFetcher(p *Provider) (*fetcher, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.DisableKeepAlives = true // requests are rare, and one for a token cannot be repeated if its connection has timed out
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: p.Unverified}
 	if p.Depth != nil && !p.Unverified {
 		transport.TLSClientConfig.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, *p.Depth) }
@@ -68,10 +70,15 @@ func (f *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocumen
 	if err := f.getJSON(ctx, p.discoveryURL(), &d); err != nil {
 		return d, err
 	}
+	isOtherIssuer := strings.TrimSuffix(d.Issuer, "/") != strings.TrimSuffix(p.Issuer, "/")
+	if isSet(p.VerifyDiscoveredIssuer) && isOtherIssuer {
+		return d, fmt.Errorf("%s names the issuer %.200q instead of %q (discovery.verify_issuer)", p.discoveryURL(), d.Issuer, p.Issuer)
+	}
+
 	d.AuthorizationEndpoint = cmp.Or(p.AuthorizationEndpoint, d.AuthorizationEndpoint)
 	d.TokenEndpoint = cmp.Or(p.TokenEndpoint, d.TokenEndpoint)
 	for _, address := range []string{d.KeysURI, d.AuthorizationEndpoint, d.TokenEndpoint} {
-		if address == "" {
+		if address == "" || isSet(p.AllowDiscoveredHTTP) {
 			continue
 		}
 		if err := checkSecureURL(address); err != nil {

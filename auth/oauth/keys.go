@@ -2,9 +2,7 @@ package oauth
 
 import (
 	"context"
-	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -40,6 +38,7 @@ type keyCache struct {
 
 	mu          sync.Mutex
 	keys        []jose.JSONWebKey // guarded by mu; never changed in place
+	unusable    map[string]error  // why published keys are not among them, by ID; guarded by mu
 	fetchedAt   time.Time         // when keys were fetched; guarded by mu
 	issuer      string            // from the discovery document, once fetched; guarded by mu
 	lastAttempt time.Time         // guarded by mu
@@ -152,17 +151,44 @@ func (k *keyCache) loadKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
 	if err := k.fetcher.getJSON(ctx, address, &keySet); err != nil {
 		return nil, err
 	}
-	for _, raw := range keySet.Keys[:min(len(keySet.Keys), keysMax)] {
-		var key jose.JSONWebKey
-		// Skip keys of unsupported types, private and symmetric keys, and encryption keys.
-		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
-			keys = append(keys, key)
-		}
-	}
+	keys = append(keys, k.usableKeys(keySet.Keys)...)
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%s has no public key for verifying signatures", address)
 	}
 	return keys, nil
+}
+
+// usableKeys returns the published keys that can verify signatures. It logs each unusable one once, with the reason.
+func (k *keyCache) usableKeys(published []json.RawMessage) (keys []jose.JSONWebKey) {
+	unusable := map[string]error{}
+	for _, raw := range published[:min(len(published), keysMax)] {
+		switch key, err := parsePublishedKey(raw); {
+		case err != nil:
+			unusable[key.KeyID] = err
+		case key.Use != "enc":
+			keys = append(keys, key)
+		}
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, err := range unusable {
+		if k.unusable[id] == nil {
+			k.log.Warn("a token signing key is unusable", "provider", k.provider.displayName(), "kid", id, "err", err)
+		}
+	}
+	k.unusable = unusable
+	return keys
+}
+
+// unknownKeyError returns the reason why no token with that key ID can be verified.
+func (k *keyCache) unknownKeyError(keyID string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.unusable[keyID]; err != nil {
+		return fmt.Errorf("the token is signed with the key %q of %s, which is unusable: %w", keyID, k.provider.displayName(), err)
+	}
+	return fmt.Errorf("the token is signed with the key %q, which %s does not have", keyID, k.provider.displayName())
 }
 
 func (p *Provider) readKeyFiles() (keys []jose.JSONWebKey, err error) {
@@ -171,34 +197,13 @@ func (p *Provider) readKeyFiles() (keys []jose.JSONWebKey, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %w", err)
 		}
-		key, err := parseKey(b)
+		key, err := parseKey([]byte(textfile.Text(b)))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 		keys = append(keys, jose.JSONWebKey{Key: key, KeyID: name})
 	}
 	return keys, nil
-}
-
-// parseKey parses a PEM-encoded public key or certificate.
-func parseKey(b []byte) (any, error) {
-	block, _ := pem.Decode(b)
-	if block == nil {
-		return nil, errors.New("no PEM-encoded public key found")
-	}
-	switch block.Type {
-	case "PUBLIC KEY":
-		return x509.ParsePKIXPublicKey(block.Bytes)
-	case "RSA PUBLIC KEY":
-		return x509.ParsePKCS1PublicKey(block.Bytes)
-	case "CERTIFICATE":
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		return c.PublicKey, nil
-	}
-	return nil, fmt.Errorf("found a %s instead of a public key", block.Type)
 }
 
 // algorithms returns the signature algorithms that are allowed for the provider's tokens.

@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -33,6 +34,8 @@ type Server struct {
 	Prefix *string
 	// AnyAudience also accepts tokens for other audiences. Nil means false.
 	AnyAudience *bool
+	// RegexpScopes makes the patterns of scopes regular expressions. Nil means false.
+	RegexpScopes *bool
 	// AdditionalScopes is a space-separated list of claims that hold scopes in addition to "scope".
 	AdditionalScopes string
 	// Names lists the claims that may hold the username, in order of preference.
@@ -59,6 +62,9 @@ type Provider struct {
 	// VerifyIssuer rejects tokens that do not name this provider as their issuer. Nil inherits the first
 	// provider's setting, which defaults to false.
 	VerifyIssuer *bool
+	// VerifyDiscoveredIssuer refuses a discovery document of another issuer, and AllowDiscoveredHTTP accepts one with
+	// endpoints without TLS. They are inherited like VerifyIssuer.
+	VerifyDiscoveredIssuer, AllowDiscoveredHTTP *bool
 	// KeysURI is the URL of the key set. If empty, it is discovered.
 	KeysURI string
 	// AuthorizationEndpoint and TokenEndpoint override the discovered endpoints for single sign-on.
@@ -108,9 +114,10 @@ func (o *Options) normalize() error {
 	o.Servers = slices.Clone(o.Servers)
 	o.Providers = slices.Clone(o.Providers)
 	for i := range o.Providers {
-		if p := &o.Providers[i]; p.VerifyIssuer == nil {
-			p.VerifyIssuer = o.Providers[0].VerifyIssuer
-		}
+		p, first := &o.Providers[i], &o.Providers[0]
+		p.VerifyIssuer = cmp.Or(p.VerifyIssuer, first.VerifyIssuer)
+		p.VerifyDiscoveredIssuer = cmp.Or(p.VerifyDiscoveredIssuer, first.VerifyDiscoveredIssuer)
+		p.AllowDiscoveredHTTP = cmp.Or(p.AllowDiscoveredHTTP, first.AllowDiscoveredHTTP)
 	}
 	if len(o.Providers) > 1 && o.Providers[0].hasNoKeySource() { // only named providers are configured
 		o.Providers = o.Providers[1:]
@@ -153,6 +160,9 @@ func (s *Server) inheritDefaults(defaults *Server) {
 	if s.AnyAudience == nil {
 		s.AnyAudience = defaults.AnyAudience
 	}
+	if s.RegexpScopes == nil {
+		s.RegexpScopes = defaults.RegexpScopes
+	}
 	if s.AdditionalScopes == "" {
 		s.AdditionalScopes = defaults.AdditionalScopes
 	}
@@ -179,7 +189,9 @@ func (p *Provider) hasNoKeySource() bool {
 	return p.Issuer == "" && p.KeysURI == "" && len(p.KeyFiles) == 0
 }
 
-func (p *Provider) verifiesIssuer() bool { return p.VerifyIssuer != nil && *p.VerifyIssuer }
+func (p *Provider) verifiesIssuer() bool { return isSet(p.VerifyIssuer) }
+
+func isSet(option *bool) bool { return option != nil && *option }
 
 func (p *Provider) validate() error {
 	if p.hasNoKeySource() && p.Name == "" {

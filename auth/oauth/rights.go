@@ -2,7 +2,6 @@ package oauth
 
 import (
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 )
@@ -13,6 +12,7 @@ type rights struct {
 	tags      []string
 	rawScopes []string // the unparsed scopes, for error messages
 	prefix    string
+	syntax    syntax
 	expiry    time.Time
 }
 
@@ -21,14 +21,14 @@ func newRights(tokenClaims claims, s *Server) (*rights, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rights{rawScopes: rawScopes, prefix: s.prefix()}
+	r := &rights{rawScopes: rawScopes, prefix: s.prefix(), syntax: s.syntax()}
 	if r.expiry, err = tokenClaims.timestamp("exp"); err != nil {
 		return nil, err
 	}
 	for _, text := range rawScopes {
 		if tag, ok := strings.CutPrefix(text, tagPrefix); ok {
 			r.tags = append(r.tags, tag)
-		} else if text, ok := expandClaims(text, tokenClaims); ok {
+		} else if text, ok := expandClaims(text, tokenClaims, r.syntax); ok {
 			if scope, ok := parseScope(text); ok {
 				r.scopes = append(r.scopes, scope)
 			}
@@ -43,18 +43,18 @@ func (r *rights) Until() time.Time { return r.expiry }
 // Enter allows access to a vhost if any scope matches it.
 func (r *rights) Enter(vhost string) error {
 	for _, s := range r.scopes {
-		if s.vhost.matches(vhost, vhost) {
+		if r.syntax.matches(s.vhost, vhost, vhost) {
 			return nil
 		}
 	}
-	return r.missingScopeError("read:%s/*", vhost)
+	return r.missingScopeError("read:%s/"+r.syntax.anything(), vhost)
 }
 
 // Use allows access to a queue or an exchange if a scope matches the permission, vhost and name. The scope's
 // routing key is ignored.
 func (r *rights) Use(vhost, _, name, permission string) error {
 	for _, s := range r.scopes {
-		if s.permission == permission && s.vhost.matches(vhost, vhost) && s.name.matches(name, vhost) {
+		if s.permission == permission && r.syntax.matches(s.vhost, vhost, vhost) && r.syntax.matches(s.name, name, vhost) {
 			return nil
 		}
 	}
@@ -65,7 +65,7 @@ func (r *rights) Use(vhost, _, name, permission string) error {
 // RabbitMQ, a scope without a routing key does not match.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	for _, s := range r.scopes {
-		if s.permission == permission && s.hasKey && s.vhost.matches(vhost, vhost) && s.name.matches(exchange, vhost) && s.key.matches(key, vhost) {
+		if s.permission == permission && s.hasKey && r.syntax.matches(s.vhost, vhost, vhost) && r.syntax.matches(s.name, exchange, vhost) && r.syntax.matches(s.key, key, vhost) {
 			return nil
 		}
 	}
@@ -75,7 +75,7 @@ func (r *rights) Route(vhost, exchange, key, permission string) error {
 // missingScopeError returns an error that names a sufficient scope and lists the token's scopes.
 func (r *rights) missingScopeError(form string, names ...any) error {
 	for i, name := range names {
-		names[i] = url.QueryEscape(name.(string))
+		names[i] = r.syntax.quote(name.(string))
 	}
 	return fmt.Errorf("the token has no scope that matches %q; its scopes with the prefix %q are: %s", r.prefix+fmt.Sprintf(form, names...), r.prefix, quoteNames(r.rawScopes))
 }

@@ -10,9 +10,9 @@ import (
 // grants a permission on the resources that its patterns match.
 type scope struct {
 	permission  string // configure, write or read
-	vhost, name pattern
-	key         pattern // routing key of a topic
-	hasKey      bool    // the scope has a routing key, which topic access requires
+	vhost, name string // patterns, like key
+	key         string // routing key of a topic
+	hasKey      bool   // the scope has a routing key, which topic access requires
 }
 
 // parseScope parses a scope. It returns false for any other form, which grants nothing.
@@ -22,9 +22,9 @@ func parseScope(text string) (s scope, ok bool) {
 	if !slices.Contains([]string{"configure", "write", "read"}, permission) || len(parts) < 2 || len(parts) > 3 {
 		return scope{}, false
 	}
-	s = scope{permission: permission, vhost: pattern(parts[0]), name: pattern(parts[1]), hasKey: len(parts) == 3}
+	s = scope{permission: permission, vhost: parts[0], name: parts[1], hasKey: len(parts) == 3}
 	if s.hasKey {
-		s.key = pattern(parts[2])
+		s.key = parts[2]
 	}
 	return s, true
 }
@@ -32,7 +32,7 @@ func parseScope(text string) (s scope, ok bool) {
 // vhostVariable is replaced by the vhost that is being accessed.
 const vhostVariable = "{vhost}"
 
-// pattern is a part of a scope: * matches any run of characters, and all else is percent-encoded.
+// pattern is a part of a scope in wildcardSyntax: * matches any run of characters, and all else is percent-encoded.
 type pattern string
 
 // matches reports whether a pattern matches a name in a vhost.
@@ -64,7 +64,7 @@ func (p pattern) matches(name, vhost string) bool {
 
 // expandClaims replaces each {claim} with the token's claim, escaped so that it cannot act as a pattern. It
 // returns false if a claim is missing or not a string, and the scope then grants nothing.
-func expandClaims(text string, c claims) (string, bool) {
+func expandClaims(text string, c claims, s syntax) (string, bool) {
 	var b strings.Builder
 	for {
 		before, rest, found := strings.Cut(text, "{")
@@ -77,10 +77,10 @@ func expandClaims(text string, c claims) (string, bool) {
 		switch {
 		case !hasClosingBrace:
 			return "", false
-		case "{"+name+"}" == vhostVariable:
-			b.WriteString(vhostVariable) // expanded by matches
+		case "{"+name+"}" == vhostVariable, !s.isVariable(name): // the vhost is expanded by matches
+			b.WriteString("{" + name + "}")
 		case isString:
-			b.WriteString(url.QueryEscape(value))
+			b.WriteString(s.quote(value))
 		default:
 			return "", false
 		}

@@ -104,7 +104,7 @@ func FuzzScope(f *testing.F) {
 		if !exact.matches(name, vhost) || exact.matches(name+"x", vhost) || !(exact+"*").matches(name+vhost, vhost) {
 			t.Errorf("%q does not match exactly %q", exact, name)
 		}
-		if _, ok := expandClaims(text, claims{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
+		if _, ok := expandClaims(text, claims{}, wildcardSyntax{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
 			t.Errorf("%q was expanded although its claim is missing", text)
 		}
 	})

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
 )
 
 // SignInOptions configures single sign-on for operators.
@@ -95,11 +97,7 @@ func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, nextRef
 			// Other requests may wait for the result, so the renewal is not cancelled with this request.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 			defer cancel()
-			c, err := s.oauthConfig(ctx, "")
-			if err != nil {
-				return nil, err
-			}
-			return c.TokenSource(s.withHTTPClient(ctx), &oauth2.Token{RefreshToken: refreshToken}).Token()
+			return s.refresh(ctx, refreshToken)
 		})
 		s.renewals[refreshToken] = renew
 		time.AfterFunc(renewalTTL, func() {
@@ -114,6 +112,31 @@ func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, nextRef
 		return "", "", fmt.Errorf("the provider did not refresh the token: %w", err)
 	}
 	return t.AccessToken, t.RefreshToken, nil
+}
+
+// refresh names the scopes of the login, without which Entra ID refuses. A provider that has granted fewer refuses them
+// instead (RFC 6749, section 6), and is asked again without.
+func (s *SignIn) refresh(ctx context.Context, refreshToken string) (*oauth2.Token, error) {
+	c, err := s.oauthConfig(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+
+	form := url.Values{"scope": {strings.Join(c.Scopes, " ")}}
+	maps.Copy(form, s.options.TokenQuery)
+	form.Set("grant_type", "refresh_token")
+	form.Set("refresh_token", refreshToken)
+
+	// Only this package of the library sends any form to the token endpoint.
+	request := clientcredentials.Config{
+		ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.Endpoint.TokenURL, AuthStyle: c.Endpoint.AuthStyle, EndpointParams: form,
+	}
+	t, err := request.Token(s.withHTTPClient(ctx))
+	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok && refusal.ErrorCode == "invalid_scope" {
+		form.Del("scope")
+		return request.Token(s.withHTTPClient(ctx))
+	}
+	return t, err
 }
 
 // oauthConfig returns the OAuth client configuration of the web UI.

@@ -112,6 +112,11 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 // server did not decide.
 func (b *Backend) query(ctx context.Context, path string, q url.Values) (tags []string, err error) {
 	status, body, err := b.send(ctx, path, q)
+	if status == http.StatusRequestTimeout { // a proxy's last word on an idle connection, which has crossed the request
+		b.client.CloseIdleConnections()
+		status, body, err = b.send(ctx, path, q)
+	}
+
 	path = safetext.URL(path) // for errors
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -161,6 +166,9 @@ func (b *Backend) send(ctx context.Context, path string, q url.Values) (int, str
 	}
 	if b.config.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+
+		// The request changes nothing, so net/http may repeat it if the server has closed the idle connection. An empty key is not sent.
+		r.Header["Idempotency-Key"] = nil
 	}
 	start := time.Now()
 	resp, err := b.client.Do(r)
