@@ -195,7 +195,9 @@ func (c *Conn) recordDetails(d Details) {
 func (c *Conn) recordAddresses() {
 	info, peer, local := &c.info, c.nc.RemoteAddr(), c.nc.LocalAddr()
 	info.Name = peer.String() + " -> " + local.String()
-	if _, ok := c.nc.(Internal); ok { // it has no port, but statistics and operators identify a connection by its name
+	_, isInternal := c.nc.(Internal)
+	_, isUnix := peer.(*net.UnixAddr)
+	if isInternal || isUnix { // it has no port, but statistics and operators identify a connection by its name
 		info.Name = fmt.Sprintf("%s.%012x -> %s", peer, rand.Uint64N(1<<48), local)
 	}
 	info.PeerHost, info.PeerPort = hostPort(peer)

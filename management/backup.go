@@ -16,6 +16,7 @@ import (
 	"warren/fsm/fork"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/mq"
@@ -94,7 +95,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "rate must be from 0 (no limit) to %d MiB per second", backupRateMax))
 		return
 	}
-	partial, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("partial"), "false"))
+	partial, err := typed.Bool(cmp.Or(r.URL.Query().Get("partial"), "false"))
 	if err != nil {
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "partial must be true or false"))
 		return

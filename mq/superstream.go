@@ -61,7 +61,7 @@ func StreamArguments(arguments map[string]string) (Table, error) {
 			args = append(args, Field{Key: "x-" + key, Value: text})
 		}
 	}
-	for _, key := range [...]string{"max-length-bytes", "stream-max-segment-size-bytes", "stream-filter-size-bytes", "initial-cluster-size"} {
+	for _, key := range [...]string{"max-length-bytes", "stream-max-segment-size-bytes", "stream-filter-size-bytes", "stream-initial-offset", "initial-cluster-size"} {
 		if text, ok := arguments[key]; ok {
 			n, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {

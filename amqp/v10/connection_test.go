@@ -22,6 +22,7 @@ import (
 	"warren/internal/budget"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/amqp10"
 	"warren/mq/amqp10/codec"
 )
 
@@ -172,6 +173,7 @@ func TestRefusedOpen(t *testing.T) {
 		for condition, open := range map[string]*wire.Open{
 			wire.FrameSizeTooSmall: {MaxFrameSize: 511},
 			wire.NotAllowed:        {IdleTimeoutMs: 10},
+			wire.NotImplemented:    {Properties: codec.ValueOf(amqp10.AppendArguments(nil, mq.Table{{Key: soleConnectionPolicy, Value: uint32(0)}}))},
 			wire.InvalidField:      {ContainerID: strings.Repeat("x", nameBytesMax+1)},
 		} {
 			wantCondition(t, v10test.NewClient(s.dial()).Handshake(v10test.Login{Open: open}), condition)

@@ -17,6 +17,9 @@ import (
 // idleTimeoutMin is the shortest idle time-out that a client may announce, as on RabbitMQ.
 const idleTimeoutMin = time.Second
 
+// soleConnectionPolicy is the property of open that asks for the extension "Enforcing Connection Uniqueness".
+const soleConnectionPolicy = "sole-connection-enforcement-policy"
+
 // handshake runs the connection from the protocol header to open, with exclusive use of the socket. It returns
 // the client's open, or nil after a failure, which it has reported.
 func (c *connection) handshake() *wire.Open {
@@ -154,6 +157,10 @@ func (c *connection) readOpen() (*wire.Open, error) {
 	}
 	if len(open.ContainerID) > nameBytesMax {
 		return nil, wire.Errorf(wire.InvalidField, "container-id must not exceed %d bytes", nameBytesMax)
+	}
+	// Qpid JMS desires the capability on every connection, and does without it. A client that names a policy relies on it.
+	if !open.Properties.Lookup(soleConnectionPolicy).IsNull() {
+		return nil, wire.Errorf(wire.NotImplemented, "sole connections are not supported: remove the property %s, and use an exclusive consumer", soleConnectionPolicy)
 	}
 	c.containerID = open.ContainerID
 	c.NameClient(open.ContainerID)

@@ -25,6 +25,13 @@ func (p ChangePlan) Differences() []meta.Difference {
 	return meta.CompareDeclarations(p.Before.Durable, p.Before.Args, p.After.Durable, p.After.Args)
 }
 
+// changesForm reports whether a value is spelled differently afterwards, as "5" instead of 5.
+func (p ChangePlan) changesForm() bool {
+	_, before := meta.CutGiven(p.Before.Args)
+	_, after := meta.CutGiven(p.After.Args)
+	return len(meta.CompareDeclarations(true, before, true, after)) > 0
+}
+
 // PlanChange checks a change as ChangeQueue does, and changes nothing. The user needs the permissions to declare the
 // queue as it would be afterwards.
 func (t *Editor) PlanChange(ctx context.Context, change mq.QueueChange) (ChangePlan, error) {
@@ -134,7 +141,7 @@ func (t *Editor) commitChange(ctx context.Context, id mq.QueueID, change mq.Queu
 			return err
 		case plan.Before.ID != id:
 			return mq.Errorf(mq.NotFound, "queue '%s' in vhost '%s' was deleted during the change", change.Name, t.identity.VHost)
-		case len(plan.Differences()) == 0 && !madeDurable:
+		case len(plan.Differences()) == 0 && !plan.changesForm() && !madeDurable:
 			return t.meta.AwaitVisible(ctx, t.meta.View().Index()) // another request may still be making this change
 		}
 
@@ -194,7 +201,7 @@ const formerUseIntervalMs = 1000
 
 // recordFormerUse records the time of a declaration that is a former one. The declaration succeeds even if that fails.
 func (t *Editor) recordFormerUse(ctx context.Context, q *meta.Queue, d *meta.QueueDeclare) {
-	i := q.FindFormer(d.Durable, d.Args)
+	i := q.FindFormer(d.Durable, d.Args, t.meta.View().Level())
 	if i < 0 {
 		return
 	}

@@ -39,7 +39,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	} else if err := checkQueueName(name, op.Restored); err != nil {
 		return mq.Reply{}, err
 	}
-	op.Args = withoutNamePrefix(op.Args)
+	op.Args = arguments.WithStoredAges(withoutNamePrefix(op.Args))
 	op.Name = Clean(op.Name)
 	op.Args = t.argsWithDefaultType(op)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
@@ -48,7 +48,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	d := t.queueDeclareOp(name, op)
 	if !generated {
 		if q := t.meta.View().Queue(d.VHost, name); q != nil {
-			if err := q.CheckEquivalent(&d); err != nil {
+			if err := q.CheckEquivalent(&d, t.meta.View().Level()); err != nil {
 				return mq.Reply{}, err
 			}
 			t.recordFormerUse(ctx, q, &d)

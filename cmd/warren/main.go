@@ -29,6 +29,7 @@ import (
 	"warren/cmd/warren/recover"
 	"warren/cmd/warren/server"
 	"warren/cmd/warren/service"
+	"warren/cmd/warren/typedflag"
 	"warren/cmd/warren/up"
 	"warren/internal/safetext"
 	"warren/management/client"
@@ -98,5 +99,6 @@ replicas have it on disk.`,
 	root.AddCommand(pipe.Publish(), pipe.Consume())
 	rejectUnknown(root)
 	addVersionFlag(root)
+	typedflag.AdaptAll(root)
 	return root
 }

@@ -23,6 +23,8 @@ type Config struct {
 	FrameBytesMax int
 	// TopicSlashes accepts slashes in the routing key of a /topic destination.
 	TopicSlashes bool
+	// ConnectionMax limits the open connections of the node. The default is no limit.
+	ConnectionMax int
 }
 
 func (c Config) withDefaults() Config {

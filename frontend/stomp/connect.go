@@ -74,6 +74,9 @@ func (c *connection) connect(f *wire.Frame, sendConnected bool) error {
 	if err := c.login(f); err != nil {
 		return err
 	}
+	if err := c.count(); err != nil {
+		return err
+	}
 	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.itemPool), version: version, conn: c.conn, closeWithFault: c.close}
 	if err := c.openSession(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
@@ -127,6 +130,25 @@ func (c *connection) login(f *wire.Frame) (err error) {
 		refusal.detail = fmt.Sprintf("Access refused for user '%s'", user)
 	}
 	return refusal
+}
+
+// count adds the connection to the node's, and refuses it beyond Config.ConnectionMax.
+func (c *connection) count() error {
+	c.isCounted = true
+	count, limit := c.openConns.Add(1), c.config.ConnectionMax
+	if limit == 0 || count <= int64(limit) {
+		return nil
+	}
+
+	c.uncount() // the refused client may linger
+	return c.badConnectFault(mq.Errorf(mq.NotAllowed, "the limit of stomp.max_connections (%d) is reached", limit).WithCause(mq.ClientLimit))
+}
+
+func (c *connection) uncount() {
+	if c.isCounted {
+		c.isCounted = false
+		c.openConns.Add(-1)
+	}
 }
 
 // openSession opens the session and its only channel.

@@ -30,6 +30,8 @@ type Protocol struct {
 	config   Config
 	buffers  buffer.Pool // for output, and for messages that the broker copies
 	itemPool sync.Pool   // *[]item for write queues
+
+	openConns atomic.Int64 // those that have logged in
 }
 
 // New returns the protocol with its settings.
@@ -40,7 +42,9 @@ func (*Protocol) Name() string { return "stomp" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers, itemPool: &p.itemPool}
+	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers, itemPool: &p.itemPool, openConns: &p.openConns}
+	defer c.uncount()
+
 	c.frames = wire.NewReader(c, min(loginFrameBytesMax, p.config.FrameBytesMax))
 	c.onAlarm = c.prepareToBlock
 	firstFrame, ok := c.handshake()
@@ -75,6 +79,8 @@ type connection struct {
 	config        *Config
 	buffers       *buffer.Pool
 	itemPool      *sync.Pool
+	openConns     *atomic.Int64
+	isCounted     bool // in openConns
 	session       frontend.Session
 	channel       *frontend.Channel
 	sessionID     string

@@ -213,3 +213,12 @@ func TestNoReceiptWithoutMajority(t *testing.T) {
 		noReceiptClient.expect("RECEIPT", "receipt-id:r")
 	})
 }
+
+func TestLimitOfSTOMPConnections(t *testing.T) {
+	withNode(t, func(c *settings.Config) { c.STOMP.ConnectionMax = 1 }, func(t *testing.T, tc testCluster) {
+		tc.connect()
+		second := tc.dial(1)
+		second.send("CONNECT", "")
+		second.expectFatal("Bad CONNECT", "stomp.max_connections")
+	})
+}

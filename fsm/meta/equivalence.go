@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"warren/mq"
@@ -12,12 +13,12 @@ import (
 
 // CheckEquivalent checks a redeclaration of the queue (AMQP 0-9-1 §1.7.2.1) and returns RabbitMQ's error if it
 // differs: 405 if the queue is exclusive to another connection or the exclusive flags differ, and otherwise
-// 406. A former declaration counts as equivalent.
-func (q *Queue) CheckEquivalent(op *QueueDeclare) *mq.Error {
+// 406. A former declaration counts as equivalent. level is the cluster's feature level.
+func (q *Queue) CheckEquivalent(op *QueueDeclare, level int) *mq.Error {
 	if q.Exclusive != op.Exclusive || q.Exclusive && (q.Owner != op.Owner || q.OwnerConn != op.OwnerConn) {
 		return q.LockedError()
 	}
-	if q.AutoDelete == op.AutoDelete && q.FindFormer(op.Durable, op.Args) >= 0 {
+	if q.AutoDelete == op.AutoDelete && q.FindFormer(op.Durable, op.Args, level) >= 0 {
 		return nil
 	}
 
@@ -27,14 +28,24 @@ func (q *Queue) CheckEquivalent(op *QueueDeclare) *mq.Error {
 	if q.AutoDelete != op.AutoDelete {
 		return inequivalentArgError("auto_delete", q.describe(), formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
 	}
-	return q.checkArgsEquivalent(q.Args, op.Args)
+	return q.checkArgsEquivalent(q.Args, op.Args, level)
+}
+
+// uncomparedByLastRelease lists the arguments that are compared only from levelAllCompared on. The comparison decides which
+// former declarations a queue has, so a replica of the last release, and a replay of its log, would otherwise differ.
+var uncomparedByLastRelease = []string{
+	"x-delayed-retry-type", "x-delayed-retry-min", "x-delayed-retry-max", "x-delayed-retry-multiplier", "x-delayed-retry-jitter",
+	queuearg.TimeoutOutcome, queuearg.Deduplication, queuearg.GroupConcurrency, queuearg.DeliveryTimeHeader, queuearg.InitialOffset,
 }
 
 // checkArgsEquivalent compares the arguments of two declarations of q.
-func (q *Queue) checkArgsEquivalent(current, received mq.Table) *mq.Error {
+func (q *Queue) checkArgsEquivalent(current, received mq.Table, level int) *mq.Error {
 	name := q.describe()
 	for row := range queuearg.All() {
 		if !row.Compared || q.IsStream() && !row.ValidForStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
+			continue
+		}
+		if level < levelAllCompared && slices.Contains(uncomparedByLastRelease, row.Name) {
 			continue
 		}
 		if err := checkArgEquivalent(row.Name, name, current, received); err != nil {
@@ -111,6 +122,8 @@ func checkArgEquivalent(key, name string, current, received mq.Table) *mq.Error 
 	switch {
 	case !hasCurrent && !hasReceived, hasCurrent && hasReceived && sameValue(currentValue, receivedValue):
 		return nil
+	case key == queuearg.Deduplication && isOff(currentValue) && isOff(receivedValue): // it is fixed, so no change could reconcile them
+		return nil
 	case key == "x-queue-type" && isClassicOrQuorum(currentValue, hasCurrent) && isClassicOrQuorum(receivedValue, hasReceived):
 		return nil
 	case key == "x-queue-type":
@@ -130,6 +143,8 @@ func normalizeMaxAge(age any) any {
 	}
 	return age
 }
+
+func isOff(v any) bool { return v == nil || v == false }
 
 func isClassicOrQuorum(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }
 

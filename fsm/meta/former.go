@@ -54,22 +54,22 @@ func formerLayout(f *mq.FormerDeclaration, c *fields.Codec) {
 }
 
 // FindFormer returns the position in Former of the declaration that is equivalent to the given one, or -1.
-func (q *Queue) FindFormer(durable bool, args mq.Table) int {
+func (q *Queue) FindFormer(durable bool, args mq.Table, level int) int {
 	return slices.IndexFunc(q.Former, func(f mq.FormerDeclaration) bool {
-		return f.Durable == durable && q.checkArgsEquivalent(f.Args, args) == nil
+		return f.Durable == durable && q.checkArgsEquivalent(f.Args, args, level) == nil
 	})
 }
 
 // FormerAfterChange returns the former declarations that q has once it is declared like next.
-func (q *Queue) FormerAfterChange(next *Queue, nowMs int64) []mq.FormerDeclaration {
+func (q *Queue) FormerAfterChange(next *Queue, nowMs int64, level int) []mq.FormerDeclaration {
 	replaced := mq.FormerDeclaration{Durable: q.Durable, Args: q.Args, ReplacedMs: nowMs}
-	return next.withoutPresentDeclaration(append(slices.Clip(q.Former), replaced))
+	return next.withoutPresentDeclaration(append(slices.Clip(q.Former), replaced), level)
 }
 
 // withoutPresentDeclaration returns a new list of the declarations that are not equivalent to the present one of q.
-func (q *Queue) withoutPresentDeclaration(all []mq.FormerDeclaration) (others []mq.FormerDeclaration) {
+func (q *Queue) withoutPresentDeclaration(all []mq.FormerDeclaration, level int) (others []mq.FormerDeclaration) {
 	for _, f := range all {
-		if f.Durable != q.Durable || q.checkArgsEquivalent(q.Args, f.Args) != nil {
+		if f.Durable != q.Durable || q.checkArgsEquivalent(q.Args, f.Args, level) != nil {
 			others = append(others, f)
 		}
 	}
@@ -101,8 +101,8 @@ func (s *State) queueAccept(op QueueAccept) Result {
 
 	next := *q
 	next.Former = nil
-	for _, f := range q.withoutPresentDeclaration(op.Former) {
-		if next.FindFormer(f.Durable, f.Args) < 0 {
+	for _, f := range q.withoutPresentDeclaration(op.Former, s.level()) {
+		if next.FindFormer(f.Durable, f.Args, s.level()) < 0 {
 			next.Former = append(next.Former, f)
 		}
 	}
@@ -119,7 +119,7 @@ func (s *State) queueUseFormer(op QueueUseFormer) Result {
 	if q == nil {
 		return Result{}
 	}
-	i := q.FindFormer(op.Durable, op.Args)
+	i := q.FindFormer(op.Durable, op.Args, s.level())
 	if i < 0 {
 		return Result{}
 	}

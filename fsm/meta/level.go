@@ -21,6 +21,7 @@ const (
 	levelOwnPolicyKeys  = 30 // Warren's own policy keys neither displace others nor are displaced
 	levelGivenUp        = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
 	levelUsedNames      = 30 // the names of deleted users are recorded; an older standby could not copy that
+	levelAllCompared    = 30 // a redeclaration compares each argument that has an effect
 	LevelUndoneFirst    = 30 // messages have the flag queue.Undone
 	LevelWorkedQuota    = 30 // leaders name the backlogs of a vhost at its quota
 	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements

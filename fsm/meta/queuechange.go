@@ -43,10 +43,10 @@ func (s *State) queueChange(op QueueChange) Result {
 	next := *q
 	next.Args = op.Args
 	next.setPolicies(q.policies)
-	if op.MadeDurable && q.hasOnlyBecomeDurable() { // otherwise another change has come between, whose clients are running
-		next.Former = next.withoutPresentDeclaration(q.Former)
+	if op.MadeDurable && q.hasOnlyBecomeDurable(s.level()) { // otherwise another change has come between, whose clients are running
+		next.Former = next.withoutPresentDeclaration(q.Former, s.level())
 	} else {
-		next.Former = q.FormerAfterChange(&next, s.nowMs)
+		next.Former = q.FormerAfterChange(&next, s.nowMs, s.level())
 	}
 	if err := next.CheckFormerCount(); err != nil {
 		return errResult(err)
@@ -60,8 +60,8 @@ func (s *State) queueChange(op QueueChange) Result {
 }
 
 // hasOnlyBecomeDurable reports whether the latest change of q has made it durable, and nothing else.
-func (q *Queue) hasOnlyBecomeDurable() bool {
-	return len(q.Former) > 0 && q.FindFormer(false, q.Args) == len(q.Former)-1
+func (q *Queue) hasOnlyBecomeDurable(level int) bool {
+	return len(q.Former) > 0 && q.FindFormer(false, q.Args, level) == len(q.Former)-1
 }
 
 func (v *View) auditOfChange(op QueueChange) (a Audit, ok bool) {

@@ -116,7 +116,27 @@ func TestChangeBetweenTheStepsOfAnotherKeepsItsDeclaration(t *testing.T) {
 	l.mustApply(QueueChange{ID: id, Args: ttlArgs(1)})
 	l.mustApply(QueueChange{ID: id, Was: ttlArgs(1), Args: ttlArgs(2), MadeDurable: true})
 
-	if q := l.state.View().QueueByID(id); q.FindFormer(true, ttlArgs(1)) < 0 {
+	if q := l.state.View().QueueByID(id); q.FindFormer(true, ttlArgs(1), LevelNewest) < 0 {
 		t.Errorf("the former declarations are %v", q.Former)
+	}
+}
+
+func TestRetryDelayMustMatchOnceEveryNodeComparesIt(t *testing.T) {
+	l := newLog(t)
+	declaration := durableQueue("q")
+	declaration.Args = mq.Table{{Key: "x-delayed-retry-min", Value: int32(1000)}}
+	q := l.mustApply(declaration).Value.(Declared).Queue
+
+	declaration.Args = mq.Table{{Key: "x-delayed-retry-min", Value: int32(2000)}, {Key: "x-message-deduplication", Value: false}}
+	if err := q.CheckEquivalent(&declaration, levelAllCompared-1); err != nil {
+		t.Errorf("beside the last release: %v", err)
+	}
+	if err := q.CheckEquivalent(&declaration, levelAllCompared); err == nil || err.Code != mq.PreconditionFailed {
+		t.Errorf("got %v, want 406", err)
+	}
+
+	declaration.Args[0].Value = int64(1000)
+	if err := q.CheckEquivalent(&declaration, levelAllCompared); err != nil {
+		t.Errorf("with the same effect: %v", err)
 	}
 }

@@ -159,7 +159,7 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 			next.Owner = owner
 		} else if q.Owner != 0 {
 			next.Owner, next.Durable = 0, true
-			next.Former = q.FormerAfterChange(&next, s.nowMs)
+			next.Former = q.FormerAfterChange(&next, s.nowMs, s.level())
 		}
 	}
 	s.indexQueue(&next)

@@ -127,7 +127,7 @@ func (s *State) queueDeclare(op QueueDeclare, id mq.QueueID) Result {
 		return errResult(vhostNotFoundError(op.VHost))
 	}
 	if q, ok := s.queues.get(nameKey(op.VHost, op.Name)); ok {
-		if err := q.CheckEquivalent(&op); err != nil {
+		if err := q.CheckEquivalent(&op, s.level()); err != nil {
 			return errResult(err)
 		}
 		return Result{Value: Declared{Queue: q}}

@@ -3,6 +3,7 @@ package textfile
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"unicode/utf8"
@@ -28,6 +29,11 @@ func Read(path string, bytesMax int64) ([]byte, error) {
 func Text(b []byte) string {
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // neither transformer fails
 	return string(text)
+}
+
+// NewReader is like Text, for a stream. Its first read waits for three bytes.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 }
 
 // Decode is like Text, but fails unless the result is UTF-8. A NUL is taken for UTF-16 without a byte order mark.

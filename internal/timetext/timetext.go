@@ -1,4 +1,4 @@
-// Package timetext reads times and durations as people type them, for all commands and routes.
+// Package timetext reads points in time as people type them, for all commands and routes. Package typed reads durations.
 //
 // A time is "now", an age such as 90min or "2 hours ago", or a day and a time of day, of which one may be omitted.
 // It is in UTC unless it names a zone or an offset, so that it means the same on every machine. Text that has two
@@ -10,11 +10,15 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"warren/internal/typed"
 )
 
 // Examples lists forms of a past time, for errors and help texts.
 const Examples = "an age such as 90min, 1w or '2 hours ago', or a time such as yesterday, 22:00, 2026-03-01 or '2026-03-01 22:00'. " +
 	"A time is in UTC unless a zone follows, as in '22:00 Europe/Berlin' or 22:00+02:00"
+
+const day = 24 * time.Hour
 
 // textBytesMax bounds the work for one text.
 const textBytesMax = 200
@@ -38,8 +42,12 @@ func readPast(name, text string) (p past, err error) {
 	if strings.EqualFold(text, "now") {
 		text = "0"
 	}
-	if p.age, p.isAge = readAge(text); p.isAge {
+	p.age, err = readAge(text)
+	if p.isAge = err == nil; p.isAge {
 		return p, nil
+	}
+	if typed.IsAmbiguous(err) {
+		return p, fmt.Errorf("%s: %w", name, err)
 	}
 
 	var ok bool
@@ -50,20 +58,23 @@ func readPast(name, text string) (p past, err error) {
 }
 
 // readAge reads a duration that counts back from now, as in 2h, "2 hours ago", -2h, "last 2 hours" and "last week".
-func readAge(text string) (time.Duration, bool) {
+func readAge(text string) (time.Duration, error) {
 	if rest, isNegative := strings.CutPrefix(text, "-"); isNegative {
-		return readDuration(rest)
+		return typed.Duration(rest)
 	}
 
 	first, rest, _ := strings.Cut(text, " ")
 	if !strings.EqualFold(first, "last") {
-		return readDuration(cutWord(text, "ago"))
+		return typed.Duration(cutWord(text, "ago"))
 	}
-	if unit := units[strings.ToLower(rest)]; unit != 0 && len(rest) > 1 {
-		return unit, true
+	if unit, err := typed.Duration("a " + rest); err == nil && len(rest) > 1 {
+		return unit, nil
 	}
-	return readDuration(rest)
+	return typed.Duration(rest)
 }
+
+// squeeze leaves one space between words, and none around them.
+func squeeze(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // cutWord removes a last word, in any case.
 func cutWord(text, word string) string {
@@ -216,8 +227,8 @@ func FormatExpiry(ms int64) string {
 }
 
 func readFuture(text string, now time.Time) (time.Time, error) {
-	if d, ok := readDuration(strings.TrimPrefix(text, "in ")); ok {
-		return now.Add(d), nil
+	if d, err := typed.Duration(strings.TrimPrefix(text, "in ")); err == nil || typed.IsAmbiguous(err) {
+		return now.Add(d), err
 	}
 
 	c, ok := readCalendarTime(text)

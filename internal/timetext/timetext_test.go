@@ -51,7 +51,7 @@ func TestPast(t *testing.T) {
 func TestUnclearTimeIsRefusedWithExamples(t *testing.T) {
 	for want, texts := range map[string][]string{
 		Examples: {
-			"", "12", "20260301", "-1h ago", "--1h", "5M", "1 month ago", "03/04/2026", "2026-02-30", "25:00", "last night", "last month", "in 2 hours", "ago", "UTC",
+			"", "12", "20260301", "-1h ago", "--1h", "03/04/2026", "2026-02-30", "25:00", "last night", "in 2 hours", "ago", "UTC",
 			"22:00 CST", "22:00 IST", "22:00 Local", "22:00 Mars/Olympus", "22:00 ../UTC", "22:00+25:00", "22:00Z CET", "today yesterday", "2h UTC",
 			"2026-03-01T01:00:00 01:00", "999999d", "100000d 100000d",
 			"Mar", "2026", "Mar 2026", "Feb 30", "Feb 29 2026", "Mar 4 5", "Thu Mar 4 2026", "today Mar 4 2026", "2026-03-04 12",
@@ -59,7 +59,8 @@ func TestUnclearTimeIsRefusedWithExamples(t *testing.T) {
 		"write 2025-10-26T02:30+02:00 or 2025-10-26T02:30+01:00": {"2025-10-26 02:30 Europe/Berlin"},
 		"skip that time: give an offset, as in 2026-03-08T03:00": {"2026-03-08 02:30 America/New_York"},
 		"EST is not in use on that day: write America/New_York":  {"22:00 EST"},
-		"at most 200 bytes": {strings.Repeat("1s", 101)},
+		"5 minutes or 5 months":                                  {"5M", "5M ago"},
+		"at most 200 bytes":                                      {strings.Repeat("1s", 101)},
 	} {
 		for _, text := range texts {
 			if got, err := Past("since", text, now); err == nil || !strings.Contains(err.Error(), want) {
@@ -136,7 +137,7 @@ func TestFormsOfTheStandardLibraryKeepTheirMeaning(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	for want, texts := range map[string][]string{
 		"1970-01-01 00:00:00": {"forever"},
-		"2026-03-12 08:00:00": {"23h", "1d-1h", "in 23 hours", "08:00", "tomorrow 09:00 Europe/Berlin", "thursday 8am", "2026-03-12T08:00:00.5Z"},
+		"2026-03-12 08:00:00": {"23h", "in 23 hours", "08:00", "tomorrow 09:00 Europe/Berlin", "thursday 8am", "2026-03-12T08:00:00.5Z"},
 		"2026-03-11 10:00:00": {"10:00", "0d1h"},
 		"2026-03-18 09:00:01": {"7d1s", "1w 1s", "2026-03-18T10:00:01+01:00"},
 	} {
@@ -154,6 +155,21 @@ func TestExpiry(t *testing.T) {
 	} {
 		if _, err := Expiry(text, now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want an error with %q", text, err, want)
+		}
+	}
+}
+
+func TestMomentDoesNotDependOnTheDay(t *testing.T) {
+	berlin, _ := time.LoadLocation("Europe/Berlin")
+	for _, text := range []string{"2027-01-08T08:00:00Z", "2027-01-08 09:00 +0100", "2027-01-08T09:00", "8 Jan 2027 3am EST"} {
+		if got, err := Moment(text, berlin); err != nil || !got.Equal(utc("2027-01-08 08:00:00")) {
+			t.Errorf("%q = %v, %v", text, got, err)
+		}
+	}
+
+	for _, text := range []string{"", "2h", "09:00", "2027-01-08", "tomorrow 09:00", "friday 09:00", "Jan 8 09:00", "2027-10-31 02:30"} {
+		if got, err := Moment(text, berlin); err == nil {
+			t.Errorf("%q = %v, want an error", text, got)
 		}
 	}
 }

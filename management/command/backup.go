@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -42,7 +43,7 @@ func backupCommands() []Command {
 			Examples: []string{"backup all.backup", "backup --keep 7 /backups", "backup - > all.backup"},
 			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{
-				{Name: "rate", Integer: true, Value: "<MiB>", Help: "Read at most this many MiB per second; 0 is unlimited (default 20)"},
+				{Name: "rate", Integer: true, Unit: typed.Mebibytes, Value: "<MiB>", Help: "Read at most this many MiB per second; 0 is unlimited (default 20)"},
 				{Name: "keep", Integer: true, Value: "<n>", Help: "Delete all but the newest n backups in the directory"},
 				{Name: "partial", Default: false, Help: "Omit the messages of unavailable queues and streams instead of failing"},
 			},

@@ -14,9 +14,11 @@ func changeQueueCommands() []Command {
 			"so you can deploy the new version of your program at any time after the change.\n" +
 			"A lower limit begins to remove messages at once. They are dead-lettered, or else the trash, if it is on, keeps those of a durable queue. " +
 			"A new x-message-ttl applies only to later messages. Repeating the command is safe.\n" +
+			"A duration or a size can have a unit, as in 90min or 10GB. If the queue was declared with numbers as texts, as by Terraform, a new value is one too. " +
+			"To make it one otherwise, put it in double quotes.\n" +
 			"The keys below are the known arguments that can change. The value of any other is read as JSON, or else as text.",
 		Examples: []string{
-			"change_queue orders --set x-message-ttl=60000 --unset x-max-length --dry-run",
+			"change_queue orders --set x-message-ttl=90min --unset x-max-length --dry-run",
 			"change_queue orders --set x-dead-letter-exchange= --set x-dead-letter-routing-key=orders.dead",
 			"change_queue hello --durable",
 			"change_queue orders --finish",
@@ -78,7 +80,7 @@ func (t changeTask) changeQueue(ctx context.Context) (api.Reply, error) {
 		return t.finishChange(ctx, q)
 	}
 
-	change, err := t.parseChange()
+	change, err := t.parseChange(q)
 	if err != nil {
 		return api.Reply{}, err
 	}

@@ -1,12 +1,14 @@
 package command
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
 
-	"warren/internal/jsonnumber"
+	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/definitions"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/queuearg"
@@ -33,7 +35,7 @@ func (t *task) checkChangeOptions() error {
 }
 
 // parseChange reads the options of change_queue.
-func (t *task) parseChange() (change mq.QueueChange, err error) {
+func (t *task) parseChange(q *meta.Queue) (change mq.QueueChange, err error) {
 	change = mq.QueueChange{Name: t.arg(0), Durable: t.Options["durable"] != ""}
 	if change.Unset, err = t.repeatedOption("unset"); err != nil {
 		return change, err
@@ -44,7 +46,7 @@ func (t *task) parseChange() (change mq.QueueChange, err error) {
 		return change, err
 	}
 	for _, assignment := range assignments {
-		f, err := parseAssignment(assignment)
+		f, err := parseAssignment(q, assignment)
 		if err != nil {
 			return change, err
 		}
@@ -54,7 +56,12 @@ func (t *task) parseChange() (change mq.QueueChange, err error) {
 	if len(change.Set) == 0 && len(change.Unset) == 0 && !change.Durable {
 		return change, api.Refused(api.ExitUsage, "give at least one of --set, --unset, --durable and --finish")
 	}
-	return change, CheckQueueChange(change)
+	if err := CheckQueueChange(change); err != nil {
+		return change, err
+	}
+
+	change.Set = definitions.ChangedArguments(change.Set)
+	return change, nil
 }
 
 // changedArgumentsMax bounds the work of checking a change, which compares its names with each other.
@@ -72,28 +79,38 @@ func CheckQueueChange(change mq.QueueChange) error {
 }
 
 // parseAssignment reads key=value. The table of arguments gives the type, so that a routing key such as 123 stays a text.
-func parseAssignment(assignment string) (mq.Field, error) {
+func parseAssignment(q *meta.Queue, assignment string) (mq.Field, error) {
 	key, text, hasValue := strings.Cut(assignment, "=")
 	if !hasValue {
 		return mq.Field{}, api.Refused(api.ExitUsage, "--set needs an argument and a value, as in x-message-ttl=60000, not '%s'", assignment)
 	}
 
 	switch row := queuearg.Argument(key); {
-	case row.Name == "":
+	case row.Name == "" && (!definitions.KeepsTexts(q, key) || strings.HasPrefix(text, `"`)):
 		return parseUnknownArgument(key, text), nil
-	case row.Type == queuearg.Integer:
-		n, err := jsonnumber.ParseInt(text)
-		if err != nil {
-			return mq.Field{}, api.Refused(api.ExitUsage, "%s must be an integer, not '%s'. Its meaning: %s", key, text, row.Description)
-		}
-		return mq.Field{Key: key, Value: n}, nil
-	case row.Type == queuearg.Boolean:
-		if text != "true" && text != "false" {
-			return mq.Field{}, api.Refused(api.ExitUsage, "%s must be true or false, not '%s'", key, text)
-		}
-		return mq.Field{Key: key, Value: text == "true"}, nil
+	case row.IsTyped():
+		return parseTypedArgument(q, row, text)
 	}
 	return mq.Field{Key: key, Value: text}, nil
+}
+
+// parseTypedArgument checks a value. It stays a text if it is in double quotes, or if the queue keeps texts.
+func parseTypedArgument(q *meta.Queue, row queuearg.Row, text string) (mq.Field, error) {
+	isQuoted := len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"'
+	if isQuoted {
+		text = text[1 : len(text)-1]
+	}
+
+	value, err := row.Read(text)
+	if err := cmp.Or(err, row.CheckUnambiguous(text)); err != nil {
+		return mq.Field{}, api.Refused(api.ExitUsage, "%s: %v. Its meaning: %s", row.Name, err, row.Description)
+	}
+
+	isText := isQuoted || row.Type == queuearg.Age || definitions.KeepsTexts(q, row.Name)
+	if isText && !row.Exact {
+		value = text
+	}
+	return mq.Field{Key: row.Name, Value: value}, nil
 }
 
 // parseUnknownArgument reads a value as JSON, or else as text. null is a text, because a change cannot tell it from no value.

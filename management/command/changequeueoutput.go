@@ -4,13 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"warren/internal/safetext"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
+	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 func changeQueueBanner(l *Line) string {
@@ -110,7 +114,23 @@ func describeDifference(d api.Difference) string {
 		}
 		return string(value)
 	}
-	return fmt.Sprintf("%s: %s -> %s", d.Name, format(d.Old), format(d.New))
+	return fmt.Sprintf("%s: %s -> %s%s", d.Name, format(d.Old), format(d.New), describeDuration(d))
+}
+
+// describeDuration spells a new value in words if it is a duration, and returns "" otherwise.
+func describeDuration(d api.Difference) string {
+	row, text := queuearg.Argument(d.Name), strings.Trim(string(d.New), `"`)
+	ms, isDuration := queuearg.ParseAge(text)
+	isDuration = isDuration && row.Type == queuearg.Age
+	if row.Unit == typed.Milliseconds {
+		ms, _ = strconv.ParseInt(text, 10, 64)
+		isDuration = ms > 0
+	}
+
+	if !isDuration {
+		return ""
+	}
+	return " (" + typed.DescribeDuration(mq.Duration(ms)) + ")"
 }
 
 // describeRemoved returns the number of removed messages, and where they go.

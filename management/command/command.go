@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"warren/internal/safetext"
+	"warren/internal/typed"
 	"warren/management/api"
 )
 
@@ -56,7 +57,7 @@ type Command struct {
 	// ReadOnly marks a command that changes nothing. It is implied for lists.
 	ReadOnly bool
 
-	// Banner is printed before the command runs, and Done after it.
+	// Banner is printed before the command runs, and Done after it, unless that is empty.
 	Banner, Done func(*Line) string
 	// Columns are the default columns of a list. If the command takes any number of arguments, the arguments
 	// select among Columns, Optional and Empty. Empty holds the RabbitMQ columns that have no value in
@@ -106,8 +107,9 @@ type Option struct {
 	Name, Letter string
 	// Default is false for a flag, a number for a numeric option, and nil for a text option.
 	Default any
-	Integer bool   // the text must be an integer
-	OneOf   string // space-separated valid values; "" allows any
+	Integer bool       // the text must be an integer; the command gets its digits
+	Unit    typed.Unit // of an Integer, which can then also be a size or a duration
+	OneOf   string     // space-separated valid values; "" allows any
 	// Value stands for the option's value in the help: a placeholder such as <n>, or choices such as
 	// oldest|newest, which the shell completes.
 	Value, Help string

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/column"
 	"warren/mq"
@@ -126,8 +127,8 @@ func closeCommands() []Command {
 
 func closeOptions() []Option {
 	return []Option{
-		{Name: "limit", Value: "<n>", Help: "Close at most n connections"},
-		{Name: "per-connection-delay", Value: "<ms>", Help: "Pause between connections, in milliseconds"},
+		{Name: "limit", Integer: true, Value: "<n>", Help: "Close at most n connections"},
+		{Name: "per-connection-delay", Integer: true, Unit: typed.Milliseconds, Value: "<ms>", Help: "Pause between connections, in milliseconds"},
 	}
 }
 

@@ -38,7 +38,8 @@ func definitionCommands() []Command {
 			Help: "Import definitions exported by Warren or RabbitMQ",
 			Details: "Without <path>, or with -, the definitions are read from standard input. Entries that do not name a vhost are imported into " +
 				"the vhost given by --vhost.\n" +
-				"An existing queue stays as it is, unless you add --update. If the file asks for a change that a queue does not allow, nothing is imported. " +
+				"An existing exchange stays as it is, and so does a queue unless you add --update. The command names those that differ from the file. " +
+				"If the file asks for a change that a queue does not allow, nothing is imported. " +
 				"If a node fails meanwhile, the import can stop halfway. It then lists the queues that it has changed, and repeating it does the rest.",
 			Examples: []string{"import_definitions definitions.json", "import_definitions --update --dry-run definitions.json"},
 			NumArgs:  Count{0, 1},
@@ -190,6 +191,9 @@ func (t changeTask) applyPlan(ctx context.Context, p *definitions.Plan) (_ api.R
 	var out []string
 	for _, skipped := range p.Skipped {
 		out = append(out, "Skipped: "+skipped)
+	}
+	for _, unchanged := range p.Unchanged {
+		out = append(out, "Unchanged: "+unchanged)
 	}
 
 	// An import that changes queues reports what that removes, which can only be counted beforehand.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/command/output"
 	"warren/management/definitions"
@@ -22,11 +23,12 @@ func vhostLimitCommands() []Command {
 			Help: "Replace a vhost's limits for connections, queues and bytes",
 			Details: "<definition> is a JSON object with the keys max-connections, max-queues and max-bytes. A negative value means no limit. " +
 				"max-bytes is a quota for the stored size of the vhost's messages. At the quota, its publishers wait.",
-			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024, "max-bytes": 10000000000}'`},
+			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024, "max-bytes": "10GB"}'`},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).setVHostLimits, requireVHost),
 			Banner:    bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, bannerArg(0), vhostName),
+			Done:      understoodQuota,
 		},
 		{
 			Name: "clear_vhost_limits", Group: GroupPolicies,
@@ -122,7 +124,7 @@ func showLimits(ctx context.Context, l *Line, single bool, emptyText string) err
 
 // parseLimits parses and validates a JSON object of integer limits. A negative value means no limit.
 func parseLimits(text string, validNames []string) (map[string]int64, error) {
-	var rawLimits map[string]any
+	var rawLimits map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(text), &rawLimits); err != nil {
 		return nil, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %v", err)
 	}
@@ -132,15 +134,19 @@ func parseLimits(text string, validNames []string) (map[string]int64, error) {
 			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\nUnrecognised limit %q. Use %s\n", name, strings.Join(validNames, " or "))
 		}
 
-		largest, kind := float64(math.MaxInt32), "a 32-bit integer"
+		largest, kind := int64(math.MaxInt32), "a 32-bit integer"
 		if name == meta.MaxBytesLimit {
-			largest, kind = meta.QuotaBytesMax, "a whole number of bytes up to 2^53"
+			largest, kind = meta.QuotaBytesMax, "a size such as \"10GB\", or a whole number of bytes up to 2^53"
 		}
-		n, ok := v.(float64)
-		if !ok || n != math.Trunc(n) || math.Abs(n) > largest {
-			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\n%q must be %s, not %#v\n", name, kind, v)
+
+		n, err := definitions.ParseLimit(name, strings.Trim(string(v), `"`))
+		switch {
+		case typed.IsAmbiguous(err):
+			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\n%s: %v\n", name, err)
+		case err != nil || n < -largest || n > largest:
+			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\n%q must be %s, not %s\n", name, kind, v)
 		}
-		out[name] = int64(n)
+		out[name] = n
 	}
 	return out, nil
 }

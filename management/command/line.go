@@ -101,8 +101,11 @@ func (l *Line) execute(ctx context.Context) error {
 	case reply.Message != "":
 		l.Print.Message(reply.Message)
 	}
-	if l.Command.Done != nil {
-		l.Print.Infof("%s", l.Command.Done(l))
+	if l.Command.Done == nil {
+		return nil
+	}
+	if text := l.Command.Done(l); text != "" {
+		l.Print.Infof("%s", text)
 	}
 	return nil
 }

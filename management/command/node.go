@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
@@ -130,6 +131,7 @@ func thresholdCommands() []Command {
 			AuditArgs: true,
 			Do:        newAction(nodeTask.setMemoryHighWatermark), WithoutMajority: true,
 			Banner: bannerf("Setting memory threshold on %s to %s ...", nodeName, func(l *Line) string { return strings.Join(l.Args, " ") }),
+			Done:   understoodSizeArg(1),
 		},
 		{
 			Name: "set_disk_free_limit", Group: GroupNode, Args: "<size>",
@@ -140,6 +142,7 @@ func thresholdCommands() []Command {
 			AuditArgs: true,
 			Do:        newAction(nodeTask.setDiskFreeLimit), WithoutMajority: true,
 			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, bannerArg(0)),
+			Done:   understoodSizeArg(0),
 		},
 	}
 }
@@ -188,9 +191,9 @@ func (t nodeTask) setLogLevel(context.Context) (api.Reply, error) {
 // setMemoryHighWatermark implements set_vm_memory_high_watermark: a fraction of the memory, or "absolute" and a size.
 func (t nodeTask) setMemoryHighWatermark(context.Context) (api.Reply, error) {
 	if t.arg(0) == "absolute" {
-		bytes, err := api.ParseSize(t.arg(1))
-		if err != nil || bytes == 0 {
-			return api.Reply{}, api.Refused(api.ExitData, "'%s' is not a size in bytes, like 2147483648, 2GiB or 2GB", t.arg(1))
+		bytes, err := parseThreshold(t.arg(1), 1)
+		if err != nil {
+			return api.Reply{}, err
 		}
 		return api.Reply{}, t.alarms.SetMemoryHighWatermark(0, bytes)
 	}
@@ -202,12 +205,23 @@ func (t nodeTask) setMemoryHighWatermark(context.Context) (api.Reply, error) {
 }
 
 func (t nodeTask) setDiskFreeLimit(context.Context) (api.Reply, error) {
-	bytes, err := api.ParseSize(t.arg(0))
+	bytes, err := parseThreshold(t.arg(0), 0)
 	if err != nil {
-		return api.Reply{}, api.Refused(api.ExitData, "'%s' is not a size in bytes, like 2147483648, 2GiB or 2GB", t.arg(0))
+		return api.Reply{}, err
 	}
 	t.alarms.SetDiskFreeLimit(bytes)
 	return api.Reply{}, nil
+}
+
+func parseThreshold(text string, least int64) (uint64, error) {
+	bytes, err := typed.Bytes.Parse(text)
+	switch {
+	case typed.IsAmbiguous(err):
+		return 0, api.Refused(api.ExitData, "%v", err)
+	case err != nil || bytes < least:
+		return 0, api.Refused(api.ExitData, "'%s' is not a size in bytes, like 2147483648, 2GiB or 2GB", text)
+	}
+	return uint64(bytes), nil
 }
 
 // printEnvironment prints a node's effective configuration in the format of a configuration file.

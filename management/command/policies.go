@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/column"
 	"warren/management/definitions"
@@ -44,6 +45,7 @@ func policyCommands() []Command {
 			AllowedTo: VHostAdministrators,
 			Do:        newAction(explainTask.setPolicy),
 			Banner:    bannerf(`Setting policy "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
+			Done:      understoodPolicy,
 		},
 		{
 			Name: "clear_policy", Group: GroupPolicies, Args: "<name>",
@@ -75,6 +77,7 @@ func policyCommands() []Command {
 			Keys:     policyKeys(queuearg.OperatorPolicy),
 			Do:       newAction(explainTask.setPolicy),
 			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
+			Done:     understoodPolicy,
 		},
 		{
 			Name: "clear_operator_policy", Group: GroupPolicies, Args: "<name>",
@@ -156,6 +159,9 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 		return p, err
 	}
 	definition, err := parseDefinition([]byte(t.arg(2)))
+	if typed.IsAmbiguous(err) {
+		return p, api.Refused(api.ExitUnavailable, "Validation failed\n\n%v\n", err)
+	}
 	if err != nil {
 		return p, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %v", err)
 	}
@@ -217,6 +223,9 @@ func parseDefinition(b []byte) (mq.Table, error) {
 		}
 		var v any
 		if err := d.Decode(&v); err != nil {
+			return nil, err
+		}
+		if err := definitions.CheckPolicyValue(key.(string), v); err != nil {
 			return nil, err
 		}
 		out = append(out, api.TableField(key.(string), v))

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"warren/fsm/meta"
@@ -59,7 +60,25 @@ func (s QueueChanges) Preview(ctx context.Context, vhost string, change mq.Queue
 		return api.QueueChange{}, meta.NoQueue(vhost, change.Name)
 	}
 	forecasts := s.Explainer.Forecast(ctx, v, []*meta.Queue{after})
-	return s.describe(v, before, after, forecasts, s.Changer.DeadLetterRouter(v)(after)), nil
+	result := s.describe(v, before, after, forecasts, s.Changer.DeadLetterRouter(v)(after))
+	result.Notes = append(result.Notes, notesOnAbsent(before, change.Unset)...)
+	return result, nil
+}
+
+// notesOnAbsent names the arguments that a change cannot remove. That is no error, because a change may be repeated.
+func notesOnAbsent(q *meta.Queue, unset []string) (notes []string) {
+	for _, name := range unset {
+		_, isSet := q.Args.Get(name)
+		_, isInEffect := q.EffectiveArgs().Get(name)
+		switch {
+		case isSet:
+		case isInEffect:
+			notes = append(notes, fmt.Sprintf("'%s' is not set on the queue, so there is nothing to remove. It comes from a policy, and stays in effect.", name))
+		default:
+			notes = append(notes, fmt.Sprintf("'%s' is not set on the queue, so there is nothing to remove.", name))
+		}
+	}
+	return notes
 }
 
 // Apply makes a change, and returns what it did.

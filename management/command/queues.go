@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/column"
 	"warren/management/diagnosis"
@@ -93,7 +94,7 @@ func queueListCommands() []Command {
 			NumArgs:  Count{0, -1},
 			Options: []Option{
 				{Name: "local", Default: false, Help: "Check only queues with a replica on this node"},
-				{Name: "queue-timeout", Value: "<seconds>", Help: "Time to wait for each leader, from 1 to 20 (default 15)"},
+				{Name: "queue-timeout", Integer: true, Unit: typed.Seconds, Value: "<seconds>", Help: "Time to wait for each leader, from 1 to 20 (default 15)"},
 			},
 			Do:      newAction(queueTask.listUnresponsiveQueues, requireVHost),
 			Columns: []Term{{"name", "Queue name"}},

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
+	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -42,13 +43,14 @@ func superStreamCommands() []Command {
 				{Name: "binding-keys", Value: "<keys>", Help: "Comma-separated binding keys, instead of --partitions"},
 				{Name: "routing-keys", Value: "<keys>", Help: "Same as --binding-keys"},
 				{Name: "max-length-bytes", Value: "<size>", Help: "Maximum size of each partition, such as 20GB"},
-				{Name: "max-age", Value: "<duration>", Help: "Maximum age of messages, as an ISO 8601 duration such as P5DT8H"},
+				{Name: "max-age", Value: "<duration>", Help: "Maximum age of messages, such as 12h, 7d or P5DT8H"},
 				{Name: "stream-max-segment-size-bytes", Value: "<size>", Help: "Size of the segment files, such as 500MB"},
 				{Name: "leader-locator", Value: "balanced|client-local", Help: "Placement of the partitions; balanced by default"},
 				{Name: "initial-cluster-size", Integer: true, Value: "<n>", Help: "The argument x-initial-cluster-size of each partition"},
 			},
 			Do:     newAction((*task).addSuperStream, requireVHost),
 			Banner: bannerf("Adding a super stream..."),
+			Done:   understoodRetention,
 		},
 		{
 			Name: "delete_super_stream", Group: GroupStreams, Args: "<name>",
@@ -151,17 +153,20 @@ func (t *task) partitionArguments() (mq.Table, error) {
 	for option, value := range t.Options {
 		switch option {
 		case "max-length-bytes", "stream-max-segment-size-bytes":
-			size, err := api.ParseSize(value)
+			size, err := typed.Bytes.Parse(value)
 			if err != nil {
 				return nil, api.Refused(api.ExitUsage, "--%s: %v", option, err)
 			}
-			arguments[option] = strconv.FormatUint(size, 10)
+			arguments[option] = strconv.FormatInt(size, 10)
 		case "max-age":
-			seconds := parseISODuration(value)
-			if seconds == 0 {
-				return nil, api.Refused(api.ExitUsage, "--max-age must be a positive ISO 8601 duration, such as PT10M30S or P5DT8H")
+			age, err := typed.Duration(value)
+			if err != nil {
+				return nil, api.Refused(api.ExitUsage, "--max-age: %v", err)
 			}
-			arguments[option] = fmt.Sprintf("%ds", seconds)
+			if age < time.Second {
+				return nil, api.Refused(api.ExitUsage, "--max-age must be at least a second")
+			}
+			arguments[option] = fmt.Sprintf("%ds", age/time.Second)
 		case "leader-locator":
 			arguments["queue-leader-locator"] = value
 		case "initial-cluster-size":
@@ -169,20 +174,6 @@ func (t *task) partitionArguments() (mq.Table, error) {
 		}
 	}
 	return mq.StreamArguments(arguments)
-}
-
-var isoDuration = regexp.MustCompile(`^P(?:(\d{1,9})Y)?(?:(\d{1,9})M)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?$`)
-
-// parseISODuration returns the seconds in an ISO 8601 duration, or 0 if it is invalid.
-func parseISODuration(text string) (seconds int64) {
-	const day = 24 * 3600
-	if match := isoDuration.FindStringSubmatch(text); match != nil {
-		for i, unit := range []int64{365 * day, 30 * day, day, 3600, 60, 1} {
-			n, _ := strconv.ParseInt(match[i+1], 10, 64) // 0 for a missing part
-			seconds += n * unit
-		}
-	}
-	return seconds
 }
 
 func (t *task) deleteSuperStream(ctx context.Context) (r api.Reply, err error) {

@@ -32,7 +32,7 @@ func timelineCommands() []Command {
 				{Name: "of-user", Value: "<user>", Help: "Show only the changes and errors of this user"},
 				{Name: "temporary", Default: false, Help: "Also show the notices about exclusive and auto-delete queues, as --queue and --kind do"},
 				{Name: "incidents", Default: false, Help: "Show only warnings and critical events"},
-				{Name: "limit", Value: "<n>", Help: "Show at most n events, up to 5000 (default 200)"},
+				{Name: "limit", Integer: true, Value: "<n>", Help: "Show at most n events, up to 5000 (default 200)"},
 			},
 			AllowedTo: VHostUsers,
 			Do:        newAction(timelineTask.listEvents, requireVHostIfNamed),

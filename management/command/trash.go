@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/timetext"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
-	"warren/mq/queuearg"
 )
 
 // Trash brings back and erases what has been removed. Each method with a caller checks its permissions, and treats an
@@ -92,13 +91,14 @@ func trashCommands() []Command {
 		{
 			Name: "set_trash_retention", Group: GroupTrash, Args: "<duration>",
 			Help: "Set how long the trash keeps its entries, or turn it off",
-			Details: "<duration> is from a second to ten years, such as 90m, 24h or 7D, and also applies to the present entries. 0 erases all " +
+			Details: "<duration> is from a second to ten years, such as 90min, 24h or 7d, and also applies to the present entries. 0 erases all " +
 				"entries and turns the trash off. The default is 24h. list_trash shows the present value.",
 			Examples:  []string{"set_trash_retention 24h", "set_trash_retention 0"},
 			NumArgs:   Count{1, 1},
 			AuditArgs: true, LongRunning: true,
 			Do:     newAction(trashTask.setRetention),
 			Banner: bannerf("Setting the retention of the trash to %s ...", bannerArg(0)),
+			Done:   understoodDurationArg,
 		},
 	}
 }
@@ -126,7 +126,7 @@ func (t trashTask) listTrash(ctx context.Context) (api.Reply, error) {
 	}
 
 	if list.RetentionMs > 0 {
-		r.Message = formatRetention(mq.Duration(list.RetentionMs))
+		r.Message = typed.FormatDuration(mq.Duration(list.RetentionMs))
 	}
 	r.Warning = t.describeTrashGaps(&list)
 	return r, nil
@@ -144,30 +144,6 @@ func (t trashTask) describeTrashGaps(list *api.TrashList) string {
 }
 
 func formatTimeMs(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
-
-// formatRetention returns a text that parseRetention accepts.
-func formatRetention(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d > day && d%day == 0:
-		return fmt.Sprintf("%dD", d/day)
-	case d%time.Hour == 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	case d%time.Minute == 0:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	}
-	return d.String()
-}
-
-// parseRetention accepts durations, and also the ages of queue arguments, which include months and years.
-func parseRetention(text string) (d time.Duration, ok bool) {
-	if ms, ok := queuearg.ParseAge(text); ok {
-		return mq.Duration(ms), true
-	}
-
-	d, err := timetext.Duration(text)
-	return d, err == nil
-}
 
 func printTrash(ctx context.Context, l *Line) error {
 	reply, err := l.sendRequest(ctx, l.requestAnyVHost())
@@ -243,9 +219,9 @@ func printErased(ctx context.Context, l *Line) error {
 }
 
 func (t trashTask) setRetention(ctx context.Context) (api.Reply, error) {
-	d, ok := parseRetention(t.arg(0))
-	if !ok {
-		return api.Reply{}, api.Refused(api.ExitUsage, "the retention must be a duration such as 90m, 24h or 7D, or 0, not '%s'", t.arg(0))
+	d, err := typed.Duration(t.arg(0))
+	if err != nil {
+		return api.Reply{}, api.Refused(api.ExitUsage, "the retention %v", err)
 	}
 	return api.Reply{}, markFinal(t.trash.SetRetention(ctx, d))
 }

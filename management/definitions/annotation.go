@@ -7,16 +7,17 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/jsonnumber"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
 
 // Tools such as Terraform compare the arguments that they read with those that they sent, and replace a queue
-// if they differ. But an integer that is sent as a string must be stored as a number, and a queue without a
+// if they differ. But a text such as "5" or "90min" must be stored in RabbitMQ's form, and a queue without a
 // type gets its vhost's default type. The stored values therefore carry an annotation that records the form
-// in which they were given. The annotation is a table with the original string of each such integer, and a
-// nil value for an omitted queue type.
+// in which they were given. The annotation is a table with each such text, and a nil value for an omitted
+// queue type.
 
 const (
 	queueTypeKey = "x-queue-type"
@@ -25,32 +26,46 @@ const (
 	annotationField = "as_given"
 )
 
-// isIntegerKey reports whether a policy key, or the queue argument "x-" + key, has an integer value.
-func isIntegerKey(key string) bool {
-	row := queuearg.Argument("x-" + key)
-	return row.Type == queuearg.Integer && !row.Exact
+// typedRow returns the row of a queue argument, or of a policy key if prefix is empty, whose value may be given as a text.
+func typedRow(key, prefix string) (row queuearg.Row, ok bool) {
+	key, hasPrefix := strings.CutPrefix(key, prefix)
+	row = queuearg.Argument("x-" + key)
+	return row, hasPrefix && row.IsTyped() && !row.Exact
 }
 
-// normalizeIntegers returns a copy of t in which the integer keys have integer values, and the strings that
-// were given for them. Only keys that start with prefix are considered.
-func normalizeIntegers(t mq.Table, prefix string) (values, annotation mq.Table) {
+// readTexts returns a copy of t in which the typed keys have their stored values, and the texts that were given for them.
+// Only keys that start with prefix are considered. An unreadable text stays, and fails validation.
+func readTexts(t mq.Table, prefix string) (values, annotation mq.Table) {
 	values = slices.Clone(t)
 	for i, f := range values {
-		if key, ok := strings.CutPrefix(f.Key, prefix); !ok || !isIntegerKey(key) {
+		row, isTyped := typedRow(f.Key, prefix)
+		if !isTyped {
 			continue
 		}
+
 		switch v := f.Value.(type) {
 		case string:
-			if n, ok := parseInteger(v); ok {
-				values[i].Value, annotation = n, append(annotation, f)
+			if stored, err := row.Read(v); err == nil && stored != v {
+				values[i].Value, annotation = stored, append(annotation, f)
 			}
 		case float64:
-			if n, ok := parseInteger(strconv.FormatFloat(v, 'f', -1, 64)); ok {
+			if n, err := jsonnumber.ParseInt(strconv.FormatFloat(v, 'f', -1, 64)); err == nil && row.Type == queuearg.Integer {
 				values[i].Value = n
 			}
 		}
 	}
 	return values, annotation
+}
+
+// isSpellingOf reports whether given is a text that means a stored value.
+func isSpellingOf(given any, row queuearg.Row, stored any) bool {
+	text, isText := given.(string)
+	if n, isInteger := mq.Int(stored); isInteger {
+		stored = n
+	}
+
+	meant, err := row.Read(text)
+	return isText && err == nil && meant == stored
 }
 
 // validAnnotations returns the entries of annotation that agree with values, in the order of values. An
@@ -60,14 +75,13 @@ func normalizeIntegers(t mq.Table, prefix string) (values, annotation mq.Table) 
 func validAnnotations(values, annotation mq.Table) (valid mq.Table) {
 	var seen []string
 	for _, f := range values {
-		if f.Key != queueTypeKey && !isIntegerKey(strings.TrimPrefix(f.Key, "x-")) || slices.Contains(seen, f.Key) {
+		row, isTyped := typedRow("x-"+strings.TrimPrefix(f.Key, "x-"), "x-")
+		if f.Key != queueTypeKey && !isTyped || slices.Contains(seen, f.Key) {
 			continue
 		}
 		seen = append(seen, f.Key)
 		v, annotated := annotation.Get(f.Key)
-		n, isInt := mq.Int(f.Value)
-		m, isText := parseInteger(v)
-		if annotated && (f.Key == queueTypeKey && v == nil || f.Key != queueTypeKey && isInt && isText && m == n) {
+		if annotated && (f.Key == queueTypeKey && v == nil || isTyped && isSpellingOf(v, row, f.Value)) {
 			valid = append(valid, mq.Field{Key: f.Key, Value: v})
 		}
 	}
@@ -104,7 +118,7 @@ func annotationJSON(values, annotation mq.Table) json.RawMessage {
 // annotate returns the values of t in their stored form, and their annotation, which includes the valid
 // entries of fileAnnotation.
 func annotate(t mq.Table, prefix string, fileAnnotation mq.Table) (values, annotation mq.Table) {
-	values, annotation = normalizeIntegers(t, prefix)
+	values, annotation = readTexts(t, prefix)
 	return values, validAnnotations(values, append(annotation, fileAnnotation...))
 }
 

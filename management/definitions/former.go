@@ -29,7 +29,7 @@ func (d *File) exportFormer(q *meta.Queue) (all []formerDefinition) {
 // readFormer returns the former declarations for a new queue.
 func (p *Plan) readFormer(r *record) (all []mq.FormerDeclaration) {
 	for _, entry := range r.records(FormerField) {
-		args, _ := normalizeIntegers(p.readArguments(entry), "x-")
+		args, _ := readTexts(p.readArguments(entry), "x-")
 		all = append(all, mq.FormerDeclaration{
 			Durable:    entry.flag("durable", true),
 			Args:       args,

@@ -37,9 +37,9 @@ func ParseObject(text []byte) (*Object, error) {
 	return o, nil
 }
 
-// ParseArguments reads a JSON object of queue arguments, and records the form in which they were given. An empty text
-// stands for none.
-func ParseArguments(v *meta.View, text json.RawMessage) (mq.Table, error) {
+// ParseChangedArguments reads a JSON object with the arguments that a change of q sets; see ChangedArguments. An empty
+// text stands for none.
+func ParseChangedArguments(q *meta.Queue, text json.RawMessage) (mq.Table, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
@@ -48,7 +48,7 @@ func ParseArguments(v *meta.View, text json.RawMessage) (mq.Table, error) {
 		return nil, err
 	}
 
-	args := queueArguments(o.Table("arguments"), nil, false)
+	args := ChangedArguments(inFormOfQueue(q, o.QueueArguments()))
 	return args, o.Err()
 }
 
@@ -61,6 +61,27 @@ func (o *Object) Flag(key string) bool                 { return o.flag(key, fals
 func (o *Object) Int(key string, fallback int64) int64 { return o.integer(key, fallback) }
 func (o *Object) List(key string) []string             { return append([]string{}, o.list(key)...) }
 func (o *Object) Table(key string) mq.Table            { return o.table(key) }
+
+// QueueArguments returns the table "arguments" of a queue. An ambiguous value is recorded as an error.
+func (o *Object) QueueArguments() mq.Table {
+	o.checkSettings("arguments", "x-")
+	return o.table("arguments")
+}
+
+// PolicyDefinition is like QueueArguments, for the table "definition" of a policy.
+func (o *Object) PolicyDefinition() mq.Table {
+	o.checkSettings("definition", "")
+	return o.table("definition")
+}
+
+// Limit returns the value of a key as the limit with a name; see ParseLimit.
+func (o *Object) Limit(key, name string) int64 {
+	n, err := ParseLimit(name, o.fields[key].v)
+	if err != nil && o.has(key) {
+		o.errs.add(o.line, "%s: '%s': %v", o.description, key, err)
+	}
+	return n
+}
 
 // Object returns a nested object. Its errors are recorded in o.
 func (o *Object) Object(key string) *Object {

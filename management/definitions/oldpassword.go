@@ -59,7 +59,7 @@ func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	}
 	op.Algorithm = p.readHashAlgorithm(nested, op.Hash)
 	if text := nested.text("until", ""); text != "" {
-		expiry, err := time.Parse(time.RFC3339, text)
+		expiry, err := timetext.Moment(text, time.UTC)
 		if err != nil {
 			nested.addTypeError("until", "a time such as 2027-01-31T12:00:00Z")
 		}

@@ -35,7 +35,9 @@ type Plan struct {
 	Skipped []string
 	// SkippedLinks describes the links of the file that are not imported, for any reason.
 	SkippedLinks []string
-	errs         errorList
+	// Unchanged describes the existing queues and exchanges that differ from the file, and stay as they are.
+	Unchanged []string
+	errs      errorList
 
 	adminChanges                    []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings     []plannedOp
@@ -102,7 +104,7 @@ func (p *Plan) parseFile(text string) error {
 				return err
 			}
 			i++
-			r := &record{line: item.line, errs: &p.errs, description: fmt.Sprintf("%s %d", s.singular, i), fromBackup: p.isBackup}
+			r := &record{line: item.line, errs: &p.errs, description: fmt.Sprintf("%s %d", s.singular, i), fromFile: true, fromBackup: p.isBackup}
 			var ok bool
 			if r.fields, ok = item.v.(map[string]jsonValue); !ok {
 				p.errs.add(item.line, "%s: not an object", r.description)
@@ -219,12 +221,12 @@ func (p *Plan) parseLimits(r *record, key string, validNames []string) map[strin
 	object := r.object(key)
 	limits := map[string]int64{}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
-		n, ok := parseInteger(object[name].v)
+		n, err := ParseLimit(name, object[name].v)
 		switch {
 		case !slices.Contains(validNames, name):
 			p.recordSkipped(r, "limit '%s' of %s: Warren does not support this limit", name, r.description)
-		case !ok:
-			p.errs.add(object[name].line, "%s: limit '%s' must be an integer", r.description, name)
+		case err != nil:
+			p.errs.add(object[name].line, "%s: limit '%s': %v", r.description, name, err)
 		default:
 			limits[name] = n
 		}
@@ -328,7 +330,7 @@ func (p *Plan) planParameter(r *record) {
 			p.planLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimitsSetting(vhost), limits)
 		}
 	case component == PolicyComponent:
-		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, description: r.description}
+		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, description: r.description, fromFile: true}
 		p.planPolicy(nested, name, p.requireVHost(r), true, r.table(annotationField))
 	default:
 		p.recordSkipped(r, "%s: Warren does not support this component", r.description)
@@ -383,6 +385,7 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, annotati
 		VHost: vhost, Name: name, Operator: operator, Pattern: r.requiredText("pattern"), ApplyTo: r.text("apply-to", meta.ApplyToAll),
 		Priority: r.integer("priority", 0),
 	}
+	r.checkSettings("definition", "")
 	policy.Definition, policy.Given = annotate(r.table("definition"), "", annotation)
 	var droppedKeys []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
@@ -446,6 +449,9 @@ func (p *Plan) planDeclaration(r *record, ops *[]plannedOp, planned map[objectKe
 
 func (p *Plan) planExchange(r *record) {
 	key, isNew := p.newObjectKey(r, "exchange", p.plannedExchanges, func(at objectKey) bool { return p.view.Exchange(at.vhost, at.name) != nil })
+	if x := p.view.Exchange(key.vhost, key.name); x != nil {
+		p.compareExchange(r, x)
+	}
 	if !isNew || key.name == "" || strings.HasPrefix(key.name, "amq.") {
 		return
 	}
@@ -459,11 +465,14 @@ func (p *Plan) planQueue(r *record) {
 	key, isNew := p.newObjectKey(r, "queue", p.plannedQueues, func(at objectKey) bool { return p.view.Queue(at.vhost, at.name) != nil })
 	if q := p.view.Queue(key.vhost, key.name); q != nil && p.updateQueue != nil {
 		p.planUpdate(r, q)
+	} else if q != nil {
+		p.compareQueue(r, q)
 	}
 	if !isNew {
 		return
 	}
 
+	r.checkSettings("arguments", "x-")
 	h := cmp.Or(p.vhosts[key.vhost], p.view.VHost(key.vhost))
 	args := queueArguments(p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
 	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)

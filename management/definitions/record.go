@@ -4,10 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
-	"warren/internal/jsonnumber"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/fieldtable"
@@ -21,6 +20,7 @@ type record struct {
 	fields      map[string]jsonValue
 	errs        *errorList
 	description string // names the record in errors
+	fromFile    bool   // and not from a request for one object
 	fromBackup  bool   // the record was exported from a cluster, so the limits on new input do not apply
 }
 
@@ -84,7 +84,7 @@ func (r *record) flag(key string, fallback bool) bool {
 	case bool:
 		return v
 	case string:
-		if b, err := strconv.ParseBool(strings.ToLower(v)); err == nil {
+		if b, err := typed.Bool(v); err == nil {
 			return b
 		}
 	}
@@ -96,26 +96,17 @@ func (r *record) integer(key string, fallback int64) int64 {
 	if !r.has(key) {
 		return fallback
 	}
-	if n, ok := parseInteger(r.fields[key].v); ok {
+
+	n, err := parseUnits(r.fields[key].v, typed.Count)
+	switch {
+	case typed.IsAmbiguous(err):
+		r.errs.add(r.fields[key].line, "%s: '%s': %v", r.description, key, err)
+	case err != nil:
+		r.addTypeError(key, "an integer")
+	default:
 		return n
 	}
-	r.addTypeError(key, "an integer")
 	return fallback
-}
-
-// parseInteger accepts 5, 5.0 and "5".
-func parseInteger(v any) (int64, bool) {
-	text := ""
-	switch v := v.(type) {
-	case json.Number:
-		text = v.String()
-	case string:
-		text = strings.TrimSpace(v)
-	default:
-		return 0, false
-	}
-	n, err := jsonnumber.ParseInt(text)
-	return n, err == nil
 }
 
 // list returns a list of strings, which may be given as a comma-separated string.

@@ -35,6 +35,7 @@ func (p *Plan) planUpdate(r *record, q *meta.Queue) {
 	}
 	p.comparedQueues[key] = true
 
+	r.checkSettings("arguments", "x-")
 	change, err := queueargs.ChangeTo(q, p.readDeclarationOf(r, q))
 	isUnchanged := len(change.Set) == 0 && len(change.Unset) == 0 && !change.Durable
 	if err == nil && isUnchanged {
@@ -68,16 +69,7 @@ func (p *Plan) readDeclarationOf(r *record, q *meta.Queue) mq.QueueDeclare {
 
 	d.Args = queueArguments(p.readArguments(r), r.table(annotationField), false)
 
-	// JSON lacks some types of values. An export of the queue must still mean the queue as it is.
-	presentValues := map[string]any{}
-	for _, f := range slices.Backward(present) {
-		presentValues[f.Key] = f.Value
-	}
-	for i, f := range d.Args {
-		if old, isSet := presentValues[f.Key]; isSet && sameJSON(string(api.FieldJSON(old)), api.FieldJSON(f.Value)) {
-			d.Args[i].Value = old
-		}
-	}
+	keepPresentTypes(d.Args, present)
 
 	// The queue may have its type from the vhost's default, which the file need not repeat.
 	kind, hasType := present.Get(queueTypeKey)
@@ -85,6 +77,21 @@ func (p *Plan) readDeclarationOf(r *record, q *meta.Queue) mq.QueueDeclare {
 		d.Args = append(d.Args, mq.Field{Key: queueTypeKey, Value: kind})
 	}
 	return d
+}
+
+// keepPresentTypes gives the arguments in a file the types of equal present ones. JSON lacks some types, and an export of
+// an object must still mean the object as it is.
+func keepPresentTypes(args, present mq.Table) {
+	presentValues := map[string]any{}
+	for _, f := range slices.Backward(present) {
+		presentValues[f.Key] = f.Value
+	}
+
+	for i, f := range args {
+		if old, isSet := presentValues[f.Key]; isSet && sameJSON(string(api.FieldJSON(old)), api.FieldJSON(f.Value)) {
+			args[i].Value = old
+		}
+	}
 }
 
 // applyUpdates changes one queue at a time, because a change may copy all messages of its queue.

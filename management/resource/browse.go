@@ -113,15 +113,10 @@ func browseQueue(q *request) (any, error) {
 
 // browseMessage shows one message or, with the parameter download, returns its payload as a file.
 func browseMessage(q *request, x *meta.Queue) (any, error) {
-	download := false
-	switch v := q.URL.Query().Get("download"); v {
-	case "", "0", "false":
-	case "1", "true":
-		download = true
-	default:
-		return nil, badRequest("download must be 1 or 0, not '%s'", v)
+	if err := q.checkBoolParams("download"); err != nil {
+		return nil, err
 	}
-	if !download {
+	if !q.boolParam("download") {
 		return q.messageFromPath(x, inlinePayloadMax)
 	}
 	m, err := q.messageFromPath(x, unlimitedBodyBytes)
@@ -168,8 +163,8 @@ func tailRoutes() []route {
 
 func (q *request) pollTail(req api.Tail) (any, error) {
 	query := q.URL.Query()
-	if v := query.Get("close"); v != "" && v != "true" && v != "false" {
-		return nil, badRequest("close must be true or false, not '%s'", v)
+	if err := q.checkBoolParams("close"); err != nil {
+		return nil, err
 	}
 	req.Pattern, req.Search, req.Cursor, req.Close = query.Get("routing_key"), query.Get("search"), query.Get("cursor"), q.boolParam("close")
 	return q.node.Tails.Tail(q.ctx, q.caller(), req)

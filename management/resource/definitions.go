@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/management/budget"
 	"warren/management/command"
 	"warren/management/definitions"
@@ -80,8 +81,8 @@ func importDefinitions(q *request) (any, error) {
 	// Other imports ignore unknown parameters, as in RabbitMQ. This one would remove messages from the queues.
 	query := q.URL.Query()
 	for name := range query {
-		asksForDryRun := strings.HasPrefix(strings.ToLower(name), "dry") && query.Get(name) != "false"
-		if asksForDryRun && query.Get("update") == "true" {
+		asksForDryRun := strings.HasPrefix(strings.ToLower(name), "dry") && (q.boolParam(name) || q.checkBoolParams(name) != nil)
+		if asksForDryRun && q.boolParam("update") {
 			return nil, badRequest("an import has no dry_run: use POST /api/warren/definitions/preview?update=true")
 		}
 	}
@@ -96,6 +97,9 @@ func importDefinitions(q *request) (any, error) {
 	}
 	err = plan.Apply(q.ctx, q.operator.Name)
 	q.nameTrash(q.removal.OfImport(q.node.Metadata.View(), plan)) // an import can fail after its policies
+	if err == nil && q.boolParam("update") && len(plan.Unchanged) > 0 {
+		return object{"unchanged": plan.Unchanged}, nil
+	}
 	return nil, err
 }
 
@@ -107,17 +111,17 @@ func (q *request) readPlan(vhost, links string) (*definitions.Plan, error) {
 		return nil, err
 	}
 
-	if links != "" && links != "true" && (links != "false" || vhost != "") {
+	withLinks, err := typed.Bool(cmp.Or(links, "true"))
+	if err != nil || !withLinks && vhost != "" {
 		return nil, badRequest("links must be true or false, and only POST /api/definitions accepts false")
 	}
-	options := definitions.Options{VHost: cmp.Or(vhost, "/"), IntoVHost: vhost != "", SkipLinks: links == "false"}
+	options := definitions.Options{VHost: cmp.Or(vhost, "/"), IntoVHost: vhost != "", SkipLinks: !withLinks}
 
-	switch update := q.URL.Query().Get("update"); update {
-	case "true":
+	if err := q.checkBoolParams("update"); err != nil {
+		return nil, err
+	}
+	if q.boolParam("update") {
 		options.UpdateQueue = q.queueChanges().ForImport()
-	case "", "false":
-	default:
-		return nil, badRequest("update must be true or false, not '%s'", update)
 	}
 	return definitions.ReadWith(text, q.node.Metadata, options)
 }

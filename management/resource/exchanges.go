@@ -36,6 +36,9 @@ func exchangeRoutes() []route {
 			if err != nil {
 				return nil, err
 			}
+			if err := q.checkBoolParams("if-unused"); err != nil {
+				return nil, err
+			}
 			err = q.changeAsUser(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.boolParam("if-unused")})
 			q.nameTrashOf(meta.TrashedExchange, x.VHost, x.Name)
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/management/api"
+	"warren/management/definitions"
 	"warren/mq"
 )
 
@@ -26,6 +27,7 @@ func internalRoutes() []route {
 		{"GET /api/auth/hash_password/{password}", administrator, func(q *request) (any, error) {
 			return object{"ok": q.node.Metadata.Passwords().Hash(q.PathValue("password")).Hash}, nil
 		}},
+		{"POST /api/auth/hash_password", administrator, withLoaded((*request).parseBody, hashPassword)},
 		{"GET /api/auth/attempts/{node}", monitors, withLoaded((*request).memberFromPath, listAuthAttempts)},
 		{"GET /api/auth/attempts/{node}/source", monitors, withLoaded((*request).memberFromPath, listAuthAttempts)},
 		{"DELETE /api/auth/attempts/{node}", monitors, resetStats},
@@ -125,4 +127,14 @@ func showNodeMemory(relative bool) func(*request) (any, error) {
 	return withLoaded((*request).memberFromPath, func(_ *request, m member) (any, error) {
 		return object{"memory": memoryObject(m.NodeInfo, relative)}, nil
 	})
+}
+
+func hashPassword(q *request, b *definitions.Object) (any, error) {
+	password := b.RequiredText("password")
+	if err := b.Err(); err != nil {
+		return nil, err
+	}
+
+	q.isDryRun = true // it changes nothing
+	return object{"ok": q.node.Metadata.Passwords().Hash(password).Hash}, nil
 }

@@ -92,7 +92,8 @@ func (q *request) putLimit(setting string, validNames []string) (any, error) {
 		return nil, err
 	}
 	b.Require("value")
-	value, name := b.Int("value", 0), q.PathValue("limit")
+	name := q.PathValue("limit")
+	value := b.Limit("value", name)
 	if err := b.Err(); err != nil {
 		return nil, err
 	}

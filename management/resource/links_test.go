@@ -105,7 +105,7 @@ func TestImportWithoutLinks(t *testing.T) {
 	const file = `{"vhosts":[{"name":"v"}],"parameters":[{"vhost":"v","component":"shovel","name":"s","value":{}}]}`
 	n := newLinkNode()
 	h := handlerFor(n, "guest", "administrator")
-	doRequest(t, h, "POST", "/api/definitions?links=no", file, 400)
+	doRequest(t, h, "POST", "/api/definitions?links=some", file, 400)
 	doRequest(t, h, "POST", "/api/definitions/%2F?links=false", file, 400)
 	doRequest(t, h, "POST", "/api/definitions?links=false", file, 204)
 	if n.View().VHost("v") == nil || n.View().Parameter("v", "shovel", "s") != nil {

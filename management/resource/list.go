@@ -45,7 +45,7 @@ func listResponse[T any](q *request, resources []T, spec listSpec[T]) (any, erro
 		return nil, err
 	}
 	if paged {
-		match, err := q.newNameFilter(query.Get("name"), query.Get("use_regex") == "true")
+		match, err := q.newNameFilter(query.Get("name"), q.boolParam("use_regex"))
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +56,7 @@ func listResponse[T any](q *request, resources []T, spec listSpec[T]) (any, erro
 			return nil, err
 		}
 	}
-	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), query.Get("sort_reverse") == "true"
+	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), q.boolParam("sort_reverse")
 	q.fields = fieldsOf(columns, sort)
 	if sort == "name" { // no objects are needed for this
 		resources = sortedCopy(resources, reverse, func(i, j int) int { return cmp.Compare(name(resources[i]), name(resources[j])) })

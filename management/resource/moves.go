@@ -2,7 +2,8 @@ package resource
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
 	"slices"
@@ -53,13 +54,11 @@ func (q *request) decodeBody(dst any) error {
 	if err != nil {
 		return err
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	d.UseNumber()
-	if err := d.Decode(dst); err != nil {
+	d := jsontext.NewDecoder(bytes.NewReader(text), bodyOptions)
+	if err := jsonv2.UnmarshalDecode(d, dst, bodyOptions); err != nil {
 		return &httpError{400, "not_json", err.Error()}
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
 		return &httpError{400, "not_json", "the body must contain exactly one JSON object"}
 	}
 	return nil

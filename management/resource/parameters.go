@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"warren/fsm/meta"
-	"warren/internal/jsonnumber"
 	"warren/management/column"
 	"warren/management/definitions"
 	"warren/mq"
@@ -143,13 +142,16 @@ func putParameter(q *request) (any, error) {
 		return nil, err
 	}
 
-	var given map[string]jsonnumber.Int
+	var given map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(b.JSON("value")), &given); err != nil {
 		return nil, badRequest("Validation failed\n\n%v\n", err)
 	}
-	limits := map[string]int64{}
-	for name, n := range given {
-		limits[name] = int64(n)
+	limits, value := map[string]int64{}, b.Object("value")
+	for name := range given {
+		limits[name] = value.Limit(name, name)
+	}
+	if err := b.Err(); err != nil {
+		return nil, badRequest("Validation failed\n\n%v\n", err)
 	}
 
 	if err := q.protectQuota(limits); err != nil {

@@ -90,7 +90,7 @@ func (q *request) readPolicy(b *definitions.Object, vhost, name string, isOperat
 		VHost: vhost, Name: name, Operator: isOperator,
 		Pattern: b.Text("pattern"), ApplyTo: b.Text("apply-to"), Priority: b.Int("priority", 0),
 	}
-	p.Definition, p.Given = definitions.PolicyDefinition(b.Table("definition"))
+	p.Definition, p.Given = definitions.PolicyDefinition(b.PolicyDefinition())
 	if p.ApplyTo == "" {
 		p.ApplyTo = meta.ApplyToAll
 	}

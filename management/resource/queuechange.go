@@ -39,22 +39,20 @@ func changeQueue(q *request, x *meta.Queue) (any, error) {
 	if err := q.checkParameters("dry_run", "permanent"); err != nil {
 		return nil, err
 	}
-	query := q.URL.Query()
-	dryRun := query.Get("dry_run")
-	if query.Has("dry_run") && dryRun != "true" && dryRun != "false" {
-		return nil, badRequest("dry_run must be true or false, not '%s'", dryRun)
+	if err := q.checkBoolParams("dry_run"); err != nil {
+		return nil, err
 	}
 
 	var b changeBody
 	if err := q.decodeBody(&b); err != nil {
 		return nil, err
 	}
-	change, err := b.toChange(q.view.Unfiltered(), x.Name)
+	change, err := b.toChange(x)
 	if err != nil {
 		return nil, err
 	}
 
-	if b.DryRun || dryRun == "true" {
+	if b.DryRun || q.boolParam("dry_run") {
 		q.isDryRun = true
 		return q.queueChanges().Preview(q.ctx, x.VHost, change)
 	}
@@ -66,8 +64,8 @@ func changeQueue(q *request, x *meta.Queue) (any, error) {
 	return q.queueChanges().Apply(q.ctx, x.VHost, change)
 }
 
-func (b *changeBody) toChange(v *meta.View, queue string) (mq.QueueChange, error) {
-	set, err := definitions.ParseArguments(v, b.Set)
+func (b *changeBody) toChange(q *meta.Queue) (mq.QueueChange, error) {
+	set, err := definitions.ParseChangedArguments(q, b.Set)
 	if err != nil {
 		return mq.QueueChange{}, badRequest("'set' must be an object of arguments: %v", err)
 	}
@@ -77,7 +75,7 @@ func (b *changeBody) toChange(v *meta.View, queue string) (mq.QueueChange, error
 		}
 	}
 
-	change := mq.QueueChange{Name: queue, Set: set, Unset: b.Unset, Durable: b.Durable}
+	change := mq.QueueChange{Name: q.Name, Set: set, Unset: b.Unset, Durable: b.Durable}
 	if len(set) == 0 && len(b.Unset) == 0 && !b.Durable {
 		return change, badRequest("the change is empty: give 'set', 'unset' or \"durable\": true")
 	}

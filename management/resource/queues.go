@@ -294,7 +294,7 @@ func (q *request) withConsumers(x *meta.Queue, o object) object {
 func putQueue(q *request, b *definitions.Object) (any, error) {
 	op := mq.QueueDeclare{
 		Name: q.PathValue("queue"), Durable: b.Flag("durable"), AutoDelete: b.Flag("auto_delete"), Exclusive: b.Flag("exclusive"),
-		Args: definitions.QueueArguments(q.view.Unfiltered(), q.PathValue("vhost"), b.Table("arguments")),
+		Args: definitions.QueueArguments(q.view.Unfiltered(), q.PathValue("vhost"), b.QueueArguments()),
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -308,6 +308,9 @@ func putQueue(q *request, b *definitions.Object) (any, error) {
 func deleteQueue(q *request) (any, error) {
 	x, err := q.queueFromPath()
 	if err != nil {
+		return nil, err
+	}
+	if err := q.checkBoolParams("if-unused", "if-empty"); err != nil {
 		return nil, err
 	}
 	op := mq.QueueDelete{Name: x.Name, IfUnused: q.boolParam("if-unused"), IfEmpty: q.boolParam("if-empty")}

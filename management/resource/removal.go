@@ -2,10 +2,10 @@ package resource
 
 import (
 	"net/url"
-	"slices"
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
@@ -34,12 +34,16 @@ func parsePermanent(rawQuery string) (bool, error) {
 	switch {
 	case err != nil && strings.Contains(rawQuery, "permanent"):
 		return false, badRequest("the query is malformed: %v", err)
-	case values == nil, slices.Equal(values, []string{"false"}):
+	case values == nil:
 		return false, nil
-	case slices.Equal(values, []string{"true"}):
-		return true, nil
 	}
-	return false, badRequest("permanent must be true or false, not '%s'", strings.Join(values, ","))
+
+	text := strings.Join(values, ",")
+	isPermanent, err := typed.Bool(text)
+	if err != nil {
+		return false, badRequest("permanent must be true or false, not '%s'", text)
+	}
+	return isPermanent, nil
 }
 
 // nameTrash names the entries of the trash that the request may have made.

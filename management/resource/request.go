@@ -328,8 +328,6 @@ func toHTTPError(err error) *httpError {
 	return &httpError{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
 }
 
-func (q *request) boolParam(name string) bool { return q.URL.Query().Get(name) == "true" }
-
 // commitChange commits a metadata change. The response is 201 unless the object existed.
 func (q *request) commitChange(op meta.Op, existed bool) (any, error) {
 	if _, err := q.node.Metadata.Administer(q.ctx, op); err != nil || existed {

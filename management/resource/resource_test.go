@@ -151,7 +151,7 @@ func TestPasswordValidationSkipsHashes(t *testing.T) {
 	h := handlerFor(n, "guest", "administrator")
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"1234"}`, 400)
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // an empty password is too short
-	hash := doRequest(t, h, "GET", "/api/auth/hash_password/1234", "", 200).(object)["ok"].(string)
+	hash := doRequest(t, h, "POST", "/api/auth/hash_password", `{"password":"1234"}`, 200).(object)["ok"].(string)
 	for _, c := range []struct {
 		body, password string
 		code           int

@@ -72,7 +72,7 @@ func emptyTrash(q *request) (any, error) {
 }
 
 type retentionBody struct {
-	RetentionMs *jsonnumber.Int `json:"retention_ms"`
+	RetentionMs *jsonnumber.Milliseconds `json:"retention_ms"`
 }
 
 func setTrashRetention(q *request) (any, error) {
@@ -81,7 +81,7 @@ func setTrashRetention(q *request) (any, error) {
 		return nil, err
 	}
 
-	const msMax = math.MaxInt64 / jsonnumber.Int(time.Millisecond)
+	const msMax = math.MaxInt64 / jsonnumber.Milliseconds(time.Millisecond)
 	if b.RetentionMs == nil || *b.RetentionMs < 0 || *b.RetentionMs > msMax {
 		return nil, badRequest("'retention_ms' must be 0, which erases the trash and turns it off, or from a second to ten years")
 	}

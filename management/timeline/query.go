@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/internal/timetext"
+	"warren/internal/typed"
 )
 
 const (
@@ -44,7 +45,7 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 	}
 
 	for name, flag := range map[string]*bool{"incidents": &q.Incidents, "temporary": &q.Temporary} {
-		*flag, err = strconv.ParseBool(cmp.Or(option(name), "false"))
+		*flag, err = typed.Bool(cmp.Or(option(name), "false"))
 		if err != nil {
 			return q, fmt.Errorf("%s must be true or false, not '%s'", name, option(name))
 		}

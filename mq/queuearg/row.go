@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/mq"
 	"warren/mq/fieldtable"
 )
@@ -22,6 +23,7 @@ import (
 type Row struct {
 	Name string // with "x-", unless the row is only a policy key
 	Type Type
+	Unit typed.Unit // of an Integer
 
 	Range    Range    // the valid range of an Integer or, if not zero, of the length of a Text
 	Values   []string // the allowed values of a Text; in a policy they also apply to Any

@@ -3,6 +3,7 @@ package queuearg
 import (
 	"math"
 
+	"warren/internal/typed"
 	"warren/mq/fieldtable"
 )
 
@@ -36,6 +37,12 @@ const (
 	FilterBytes  = "x-stream-filter-size-bytes"
 )
 
+// InitialOffset is the offset of a stream's first message. Only 0 is supported.
+const InitialOffset = "x-stream-initial-offset"
+
+// Deduplication is the argument that makes a queue drop duplicates.
+const Deduplication = "x-message-deduplication"
+
 // DeliveryRate is the argument that limits the deliveries per second of a queue.
 const DeliveryRate = "x-max-delivery-rate"
 
@@ -55,10 +62,10 @@ const (
 var table = []Row{
 	{Name: "alternate-exchange", Type: Text, Policy: RegularPolicy, Noun: "alternate exchange name", Streams: StreamIgnores,
 		Description: "Exchange that receives the messages that an exchange cannot route"},
-	{Name: "x-expires", Type: Integer, Range: Range{1, DurationMsMax}, Compared: true,
+	{Name: "x-expires", Type: Integer, Unit: typed.Milliseconds, Range: Range{1, DurationMsMax}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "queue expiry",
 		Description: "Milliseconds until an unused queue is deleted", Samples: []any{300, 1000, 3000, 60_000}},
-	{Name: "x-message-ttl", Type: Integer, Range: Range{0, DurationMsMax}, Compared: true,
+	{Name: "x-message-ttl", Type: Integer, Unit: typed.Milliseconds, Range: Range{0, DurationMsMax}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "message TTL",
 		Description: "Milliseconds until a message expires", Samples: []any{0, 20, 200, 1000, 3000}},
 	{Name: "x-dead-letter-exchange", Type: Text, Compared: true, Policy: RegularPolicy, Noun: "dead letter exchange name",
@@ -72,12 +79,12 @@ var table = []Row{
 	{Name: "x-max-length", Type: Integer, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum length",
 		Description: "Maximum number of ready messages", Samples: []any{0, 1, 2, 5, 20}},
-	{Name: MaxBytes, Type: Integer, Range: Range{0, unbounded}, Compared: true, Streams: StreamSupports,
+	{Name: MaxBytes, Type: Integer, Unit: typed.Bytes, Range: Range{0, unbounded}, Compared: true, Streams: StreamSupports,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum length in bytes",
 		Description: "Maximum total size of the ready messages, or of a stream", Samples: []any{100, 1000, 10_000}},
 	{Name: "x-max-in-memory-length", Type: Integer, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum memory in bytes", Support: Ignored, Description: noEffect, Samples: []any{1}},
-	{Name: "x-max-in-memory-bytes", Type: Integer, Range: Range{0, unbounded}, Compared: true,
+	{Name: "x-max-in-memory-bytes", Type: Integer, Unit: typed.Bytes, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum memory in bytes", Support: Ignored, Description: noEffect, Samples: []any{1000}},
 	{Name: "x-max-priority", Type: Integer, Range: Range{0, math.MaxUint8}, Invalid: "{max_value_exceeded,%v}", Compared: true,
 		Description: "Highest message priority", Samples: []any{1, 3, 255}},
@@ -105,29 +112,29 @@ var table = []Row{
 	{Name: "x-queue-leader-locator", Type: Text, Values: []string{"client-local", "balanced", "random", "least-leaders"},
 		Invalid: "invalid_queue_locator_arg", Compared: true, Policy: RegularPolicy, Noun: "queue leader locator value", Streams: StreamSupports,
 		Description: "Node that leads a new queue: client-local (default) or balanced", Samples: []any{"client-local", "balanced"}},
-	{Name: "x-consumer-timeout", Type: Integer, Range: Range{0, unbounded}, Compared: true,
+	{Name: "x-consumer-timeout", Type: Integer, Unit: typed.Milliseconds, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, PolicyRange: Range{0, DurationMsMax}, Merge: LowestWins, Noun: "consumer timeout", Streams: StreamIgnoresKey,
 		Description: "Milliseconds within which a consumer must acknowledge a delivery", Samples: []any{100, 1000}},
-	{Name: TimeoutOutcome, Type: Text, Values: []string{"returned", "failed"}, Invalid: "invalid_consumer_timeout_outcome", Own: true,
+	{Name: TimeoutOutcome, Type: Text, Values: []string{"returned", "failed"}, Invalid: "invalid_consumer_timeout_outcome", Own: true, Compared: true,
 		Policy: RegularPolicy, Noun: "consumer timeout outcome. Must be one of: returned, failed",
 		Description: "What a consumer timeout is: returned (default), or failed, which counts towards the delivery limit", Samples: []any{"returned"}},
-	{Name: "x-delayed-retry-type", Type: Text, Values: []string{"all", "failed", "returned", "disabled"}, Invalid: "invalid_delayed_retry_type",
+	{Name: "x-delayed-retry-type", Type: Text, Values: []string{"all", "failed", "returned", "disabled"}, Invalid: "invalid_delayed_retry_type", Compared: true,
 		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "delayed retry type. Must be one of: all, failed, returned, disabled",
 		Description: "Which requeued messages to delay: all, failed (basic.reject, client disconnects), returned (basic.nack, consumer timeouts) or disabled",
 		Samples:     []any{"all", "failed", "returned", "disabled"}},
-	{Name: "x-delayed-retry-min", Type: Integer, Range: Range{0, unbounded},
+	{Name: "x-delayed-retry-min", Type: Integer, Unit: typed.Milliseconds, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, PolicyRange: Range{1, unbounded}, Merge: HigherPolicyWins, Noun: "delayed retry minimum delay. Must be a positive integer",
 		Description: "Shortest delay before a redelivery, in milliseconds", Samples: []any{10, 300}},
-	{Name: "x-delayed-retry-max", Type: Integer, Range: Range{0, unbounded},
+	{Name: "x-delayed-retry-max", Type: Integer, Unit: typed.Milliseconds, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, PolicyRange: Range{1, unbounded}, Merge: LowestWins, Noun: "delayed retry maximum delay. Must be a positive integer",
 		Description: "Longest delay before a redelivery, in milliseconds", Samples: []any{300, 1000}},
-	{Name: "x-delayed-retry-multiplier", Type: Integer, Range: Range{1, 1000}, Own: true,
+	{Name: "x-delayed-retry-multiplier", Type: Integer, Range: Range{1, 1000}, Own: true, Compared: true,
 		Policy: RegularPolicy, Noun: "delayed retry multiplier. Must be an integer from 1 to 1000",
 		Description: "Factor by which the delay grows with each redelivery", Samples: []any{1, 2}},
-	{Name: "x-delayed-retry-jitter", Type: Integer, Range: Range{0, 100}, Own: true,
+	{Name: "x-delayed-retry-jitter", Type: Integer, Range: Range{0, 100}, Own: true, Compared: true,
 		Policy: RegularPolicy, Noun: "delayed retry jitter. Must be an integer from 0 to 100, in per cent",
 		Description: "Per cent by which each delay is shortened or lengthened at random", Samples: []any{0}},
-	{Name: "x-message-deduplication", Type: Boolean,
+	{Name: Deduplication, Type: Boolean, Compared: true,
 		Fixed:       "a message is checked and recorded only when it arrives",
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
 	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true, Own: true,
@@ -136,17 +143,17 @@ var table = []Row{
 	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
 		Fixed:       "consumers hold the keys of their messages",
 		Description: "Header with a message's key. Keys take turns, and the messages of each start in order"},
-	{Name: GroupConcurrency, Type: Integer, Range: Range{0, 1_000_000_000}, Own: true,
+	{Name: GroupConcurrency, Type: Integer, Range: Range{0, 1_000_000_000}, Own: true, Compared: true,
 		Policy: RegularPolicy, Noun: "group concurrency. Must be an integer from 0 to 1000000000",
 		Description: "Number of a key's messages that may be out at once (default: 1; 0: no limit)", Samples: []any{1}},
-	{Name: DeliveryTimeHeader, Type: Text, Range: Range{1, fieldtable.ShortStringMax}, Own: true, Policy: RegularPolicy, Noun: "header name",
+	{Name: DeliveryTimeHeader, Type: Text, Range: Range{1, fieldtable.ShortStringMax}, Compared: true, Own: true, Policy: RegularPolicy, Noun: "header name",
 		Description: "Header that has the time before which a message is not delivered, beside x-opt-delivery-time", Samples: []any{"due"}},
 	{Name: AtomicTransactions, Type: Boolean, Compared: true,
 		Fixed:       "a consumer's open transaction relies on it",
 		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},
 
 	{Name: KeepAcknowledged, Type: Age, AllowsZero: true, Invalid: "invalid_keep_acknowledged", Compared: true, Own: true,
-		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "time to keep acknowledged messages. Must be a number and one of the units Y, M, D, h, m, s, such as 2h",
+		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "time to keep acknowledged messages. Must be a duration, such as 2h",
 		Description: "How long a durable queue keeps its acknowledged messages for a replay, such as 2h (units: Y, M, D, h, m, s)"},
 	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name", Streams: StreamIgnores,
 		Description: "Upstream that an exchange or queue is federated with"},
@@ -161,12 +168,15 @@ var table = []Row{
 	{Name: MaxAge, Type: Age, Invalid: "invalid_max_age", Compared: true, Support: StreamsOnly, Streams: StreamSupports,
 		Policy: RegularPolicy, Merge: PolicyWins, Noun: "max age. Must be a number and one of the units Y, M, D, h, m, s, such as 7D",
 		Description: "Maximum age of the messages of a stream, such as 7D (units: Y, M, D, h, m, s)"},
-	{Name: SegmentBytes, Type: Integer, Range: Range{0, 3_000_000_000}, Compared: true, Support: StreamsOnly, Streams: StreamSupports,
+	{Name: SegmentBytes, Type: Integer, Unit: typed.Bytes, Range: Range{0, 3_000_000_000}, Compared: true, Support: StreamsOnly, Streams: StreamSupports,
 		Policy: RegularPolicy, Merge: PolicyWins, Noun: "segment size",
 		Description: "Size of the segment files of a stream (default: 500000000)"},
-	{Name: FilterBytes, Type: Integer, Range: Range{16, math.MaxUint8}, Compared: true, Support: StreamsOnly, Streams: StreamSupports,
+	{Name: FilterBytes, Type: Integer, Unit: typed.Bytes, Range: Range{16, math.MaxUint8}, Compared: true, Support: StreamsOnly, Streams: StreamSupports,
 		Policy: RegularPolicy, Merge: PolicyWins, Noun: "filter size. Valid range is 16-255",
 		Description: "Size of the Bloom filters of a stream (default: 16)"},
+	{Name: InitialOffset, Type: Integer, Range: Range{0, unbounded}, Compared: true, Support: StreamsOnly, Streams: StreamSupports,
+		Fixed:       "the stream has begun",
+		Description: "Offset of the first message of a stream; only 0 is supported"},
 	{Name: "x-initial-cluster-size", Type: Integer, Range: Range{1, unbounded}, Compared: true, Support: StreamsOnly, Streams: StreamIgnores,
 		Policy: RegularPolicy, Merge: PolicyWins, PolicyRange: Range{0, unbounded}, Noun: "cluster size",
 		Description: "Accepted for streams; no effect"},

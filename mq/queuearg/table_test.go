@@ -26,9 +26,10 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 	want := "expires message-ttl dead-letter-exchange dead-letter-routing-key dead-letter-strategy max-length max-length-bytes " +
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
 		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
-		"max-delivery-rate group-header atomic-transactions " +
+		"consumer-timeout-outcome delayed-retry-type delayed-retry-min delayed-retry-max delayed-retry-multiplier delayed-retry-jitter " +
+		"message-deduplication max-delivery-rate group-header group-concurrency delivery-time-header atomic-transactions " +
 		"keep-acknowledged " +
-		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments
+		"max-age stream-max-segment-size-bytes stream-filter-size-bytes stream-initial-offset initial-cluster-size" // stream-only arguments
 	if got := strings.Join(comparedKeys, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
@@ -39,6 +40,16 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 	})
 	if got := fmt.Sprint(keysByMerge); got != want {
 		t.Errorf("Merge has changed. %s\ngot  %s\nwant %s", advice, got, want)
+	}
+}
+
+// A redeclaration with another value would succeed, and have no effect.
+func TestEachArgumentWithAnEffectIsCompared(t *testing.T) {
+	for r := range All() {
+		hasEffect := r.Support == Supported || r.Support == StreamsOnly
+		if r.IsArgument() && hasEffect && !r.Compared {
+			t.Errorf("%s is not compared", r.Name)
+		}
 	}
 }
 
@@ -54,8 +65,8 @@ func TestStreamColumnsArePinned(t *testing.T) {
 		}
 	}
 	for _, c := range [][2]string{
-		{streamOnlyKeys, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
-		{keys[StreamSupports], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
+		{streamOnlyKeys, " max-age stream-max-segment-size-bytes stream-filter-size-bytes stream-initial-offset initial-cluster-size"},
+		{keys[StreamSupports], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes stream-initial-offset"},
 		{keys[StreamIgnores], " alternate-exchange quorum-target-group-size federation-upstream federation-upstream-set federation-upstream-pattern" +
 			" member-placement-tag initial-cluster-size"},
 		{keys[StreamIgnoresKey], " consumer-timeout"},

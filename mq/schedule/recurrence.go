@@ -9,6 +9,7 @@ import (
 
 	cron "github.com/netresearch/go-cron"
 
+	"warren/internal/typed"
 	"warren/mq/fieldtable"
 	"warren/mq/queuearg"
 )
@@ -49,7 +50,10 @@ func parseRecurrence(v any, zone *time.Location) (*Recurrence, error) {
 }
 
 func parseInterval(text string) (*Recurrence, error) {
-	d, err := time.ParseDuration(text)
+	d, err := typed.Duration(text)
+	if typed.IsAmbiguous(err) {
+		return nil, err
+	}
 	if err != nil || d < intervalMin || d.Milliseconds() > queuearg.DurationMsMax {
 		return nil, fmt.Errorf("%q is not an interval from %v to ten years, such as 90s, 15m or 24h", text, intervalMin)
 	}

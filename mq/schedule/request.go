@@ -9,9 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
+	"warren/internal/typed"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -168,9 +168,5 @@ func parseID(v any) (string, error) {
 }
 
 func parseBool(v any) (bool, error) {
-	isSet, err := strconv.ParseBool(strings.TrimSpace(fmt.Sprint(v)))
-	if err != nil {
-		return false, errors.New("it must be true or false")
-	}
-	return isSet, nil
+	return typed.Bool(fmt.Sprint(v))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 	_ "time/tzdata" // a node needs no files to know the zones
 
+	"warren/internal/timetext"
 	"warren/mq"
 )
 
@@ -18,12 +19,6 @@ const (
 	// latestMs is the end of the year 9999. A higher number counts microseconds or nanoseconds.
 	latestMs = 253_402_300_799_999
 )
-
-// timeLayouts are the forms of ISO 8601. Each also accepts a fraction of a second.
-var timeLayouts = []string{
-	"2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05",
-	"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04",
-}
 
 // parseTime returns milliseconds since 1970, rounded up so that no message is early. A text without an offset is a time in
 // zone, or else in UTC. The number 0 means no time.
@@ -48,12 +43,11 @@ func parseTimeText(text string, zone *time.Location) (int64, error) {
 		return checkMs(ms)
 	}
 
-	for _, layout := range timeLayouts {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), zone); err == nil {
-			return max(1, t.Add(time.Millisecond-1).UnixMilli()), nil
-		}
+	t, err := timetext.Moment(text, zone)
+	if err != nil {
+		return 0, fmt.Errorf("%w. A time can also be milliseconds since 1970", err)
 	}
-	return 0, fmt.Errorf("%.64q is neither milliseconds since 1970 nor an ISO 8601 time, such as 2027-03-01T09:00:00+01:00", text)
+	return max(1, t.Add(time.Millisecond-1).UnixMilli()), nil
 }
 
 func checkMs(ms float64) (int64, error) {

@@ -37,6 +37,12 @@ func Check(ctx context.Context, endpoints []Endpoint) error {
 		if p.Network != nil {
 			continue
 		}
+		if path, isUnix := UnixPath(p.Address); isUnix {
+			if err := checkUnixPath(path); err != nil {
+				return p.listenError(err)
+			}
+			continue
+		}
 		addr, err := resolveBindAddr(ctx, p.Address)
 		if err != nil {
 			return p.listenError(err)

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// gate is a TCP listener that can refuse connections for a while, as a closed port does. Accept waits meanwhile.
+// gate is a listener that can refuse connections for a while, as a closed port does. Accept waits meanwhile.
 type gate struct {
 	addr net.Addr
 
@@ -59,12 +59,12 @@ func (g *gate) setRefusing(refusing bool) error {
 	case g.closed || g.refusing == refusing:
 		return nil
 	case refusing:
-		if err := stopListening(g.socket); err != nil {
+		if err := g.stop(); err != nil {
 			return err
 		}
 		g.refusals++
 	default:
-		socket, err := resumeListening(g.socket)
+		socket, err := g.resume()
 		if err != nil {
 			return err
 		}
@@ -73,6 +73,21 @@ func (g *gate) setRefusing(refusing bool) error {
 	g.refusing = refusing
 	g.changed.Broadcast()
 	return nil
+}
+
+// stop closes a Unix socket, which cannot listen again. Its path needs no reservation.
+func (g *gate) stop() error {
+	if g.addr.Network() == "unix" {
+		return g.socket.Close()
+	}
+	return stopListening(g.socket)
+}
+
+func (g *gate) resume() (net.Listener, error) {
+	if g.addr.Network() == "unix" {
+		return listenUnix(g.addr.String())
+	}
+	return resumeListening(g.socket)
 }
 
 // Close implements net.Listener.

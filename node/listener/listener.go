@@ -180,19 +180,14 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 			return fmt.Errorf("TLS: %w", err)
 		}
 	}
-	if p.Network == nil {
-		var config net.ListenConfig
-		config.SetMultipathTCP(false) // before Linux 6.9, such a socket cannot limit its unsent bytes
-		l.Listener, err = config.Listen(context.Background(), "tcp", p.Address)
-	} else {
-		l.Listener, err = p.Network.Listen(context.Background(), p.Address)
-	}
-	if err != nil {
+	if l.Listener, err = p.listen(); err != nil {
 		return err
 	}
 	s.listeners = append(s.listeners, l)
+	_, isUnix := UnixPath(p.Address)
 	_, port, _ := net.SplitHostPort(p.Address)
-	if p.Use.ForClients() && p.Network == nil && port != "0" { // an ephemeral port is released when its socket stops listening
+	isEphemeral := port == "0" && !isUnix // it is released when its socket stops listening
+	if p.Use.ForClients() && p.Network == nil && !isEphemeral {
 		l.gate = newGate(l.Listener)
 		l.Listener = l.gate
 	}
@@ -200,6 +195,19 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 		l.Listener = proxyListener{l.Listener}
 	}
 	return s.updateGateLocked(l)
+}
+
+func (e *Endpoint) listen() (net.Listener, error) {
+	if e.Network != nil {
+		return e.Network.Listen(context.Background(), e.Address)
+	}
+	if path, isUnix := UnixPath(e.Address); isUnix {
+		return listenUnix(path)
+	}
+
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // before Linux 6.9, such a socket cannot limit its unsent bytes
+	return config.Listen(context.Background(), "tcp", e.Address)
 }
 
 // updateGateLocked makes a client port accept or refuse connections, as the state of the set requires.

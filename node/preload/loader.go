@@ -144,6 +144,9 @@ func (l *Loader) importFiles(ctx context.Context, files Files) error {
 		for _, what := range plan.Skipped {
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
+		for _, what := range plan.Unchanged {
+			l.Log.Warn("left an existing object as it is", "file", f.Path, "unchanged", what)
+		}
 		if len(plan.SkippedLinks) > 0 {
 			digest = "" // the next start retries, perhaps with different keys for links
 		}

@@ -11,6 +11,7 @@ import (
 
 	"warren/auth/ldap"
 	"warren/auth/web"
+	"warren/internal/typed"
 	"warren/node/certificate"
 )
 
@@ -99,7 +100,7 @@ func (r *Reader) backendRows(c *Config) []Row {
 			Text: "The cached backend for authentication only."},
 		{Key: "auth_cache.cached_backend.authz", Value: cachedStepValue(&cache.Backend, setAuthz), Example: "http",
 			Text: "The cached backend for authorization only."},
-		{Key: "auth_cache.cache_ttl", Value: milliseconds(&cache.TTL, parseNatural), Default: "15000", Example: "60000",
+		{Key: "auth_cache.cache_ttl", Value: milliseconds(&cache.TTL, natural(typed.Milliseconds)), Default: "15000", Example: "60000",
 			Text: "How long each node caches a response, in milliseconds. A user who was locked out can still log in for this long."},
 		{Key: "auth_cache.cache_refusals", Value: boolean(&cache.Refusals), Default: "false", Example: "true",
 			Text: "Also caches refusals."},
@@ -118,9 +119,9 @@ func (r *Reader) httpBackendRows(h *HTTPLogins) []Row {
 			Text: "The URL that authorizes access to a queue or exchange. Its parameters are `username`, `vhost`, `resource` (`queue` or `exchange`), `name`, `permission` (`configure`, `write` or `read`) and `tags`."},
 		{Key: "auth_http.topic_path", Value: text(&h.Topic).printIfSet(), Example: "https://users.example.com/auth/topic",
 			Text: "The URL that authorizes a routing key on a topic exchange. Its parameters are `username`, `vhost`, `resource` (`topic`), `name` (the exchange), `permission`, `routing_key` and `tags`."},
-		{Key: "auth_http.request_timeout", Value: milliseconds(&h.Timeout, parsePositive), Default: "15000", Example: "5000",
+		{Key: "auth_http.request_timeout", Value: milliseconds(&h.Timeout, positive(typed.Milliseconds)), Default: "15000", Example: "5000",
 			Text: "The timeout for a response, in milliseconds. A login also has to finish within `handshake_timeout`, which leaves the backend 9 seconds by default."},
-		{Key: "auth_http.connection_timeout", Value: milliseconds(&h.ConnectTimeout, parsePositive), Default: "15000", Example: "2000",
+		{Key: "auth_http.connection_timeout", Value: milliseconds(&h.ConnectTimeout, positive(typed.Milliseconds)), Default: "15000", Example: "2000",
 			Text: "The timeout for connecting, in milliseconds."},
 	}, r.tlsClientRows("auth_http.ssl_options.", &h.TLS)...))
 }

@@ -5,22 +5,23 @@ import (
 	"strconv"
 
 	"warren/frontend/intercept"
+	"warren/internal/typed"
 )
 
 func clientRows(c *Config) []Row {
-	socketBuffer := withKeywords("infinity 0", 0, parseLimit)
+	socketBuffer := withKeywords("infinity 0", 0, capped(positive(typed.Bytes)))
 	return []Row{
-		{Key: "frame_max", Env: "WARREN_FRAME_MAX", Value: number(&c.FrameMax, clamp(zeroMeans(frameBytesMax, parseBytes), frameBytesMin, frameBytesMax)), Effect: ForNewConnections, Default: "131072", Example: "65536",
+		{Key: "frame_max", Env: "WARREN_FRAME_MAX", Value: number(&c.FrameMax, clamp(zeroMeans(frameBytesMax, parseBinaryBytes), frameBytesMin, frameBytesMax)), Effect: ForNewConnections, Default: "131072", Example: "65536",
 			Text: "The largest AMQP frame in bytes, from 8 KiB to 16 MiB. 0 means 16 MiB."},
 		{Key: "initial_frame_max", Value: number(&c.FirstFrameMax, clamp(parseFirstFrame, frameBytesMin, firstFrameBytesMax)), Effect: ForNewConnections, Default: "8192", Example: "32768",
 			Text: "The largest frame in bytes before a client has logged in, from 8 KiB to 128 KiB. Raise it for OAuth 2 tokens larger than 8 KiB."},
-		{Key: "channel_max", Aliases: "max_channels_per_connection", Env: "WARREN_CHANNEL_MAX", Value: number(&c.ChannelMax, clamp(zeroMeans(math.MaxUint16, parseNatural), 1, math.MaxUint16)), Effect: ForNewConnections, Default: "2047", Example: "128",
+		{Key: "channel_max", Aliases: "max_channels max_channels_per_connection", Env: "WARREN_CHANNEL_MAX", Value: number(&c.ChannelMax, clamp(zeroMeans(math.MaxUint16, parseNatural), 1, math.MaxUint16)), Effect: ForNewConnections, Default: "2047", Example: "128",
 			Text: "The maximum number of channels per connection. 0 means 65535."},
-		{Key: "heartbeat", Env: "WARREN_HEARTBEAT", Value: number(&c.HeartbeatSeconds, clamp(parseNatural, 0, math.MaxUint16)), Effect: ForNewConnections, Default: "60", Example: "30",
+		{Key: "heartbeat", Env: "WARREN_HEARTBEAT", Value: number(&c.HeartbeatSeconds, clamp(natural(typed.Seconds), 0, math.MaxUint16)), Effect: ForNewConnections, Default: "60", Example: "30",
 			Text: "The heartbeat timeout in seconds that the node proposes to clients. 0 proposes no heartbeats."},
-		{Key: "max_message_size", Env: "WARREN_MAX_MESSAGE_SIZE", Value: number(&c.MaxMessageBytes, clamp(parsePositive, 1, messageBytesMax)), Effect: ForNewConnections, Default: "16777216", Example: "134217728",
+		{Key: "max_message_size", Env: "WARREN_MAX_MESSAGE_SIZE", Value: number(&c.MaxMessageBytes, clamp(positive(typed.Bytes), 1, messageBytesMax)), Effect: ForNewConnections, Default: "16777216", Example: "134217728",
 			Text: "The largest message body in bytes. The upper limit is 134217728 (128 MiB)."},
-		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, withKeywords("undefined infinity false", 0, parseNatural)), Effect: OnReload, Default: "0", Example: "1800000",
+		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, withKeywords("undefined infinity false", 0, natural(typed.Milliseconds))), Effect: OnReload, Default: "0", Example: "1800000",
 			Text: "The time in milliseconds that a consumer of a quorum queue has to acknowledge a delivery, unless the consumer or its queue sets a timeout. 0 means no limit."},
 		{Key: "connection_max", Aliases: "max_connections", Env: "WARREN_CONNECTION_MAX", Value: limitValue(&c.ConnectionMax), Effect: OnReload, Default: "infinity", Example: "10000",
 			Text: "The maximum number of AMQP connections to this node."},
@@ -56,7 +57,7 @@ func clientRows(c *Config) []Row {
 			Text: "Enables TCP keepalives on AMQP connections."},
 		{Key: "tcp_listen_options.linger.on", Value: boolean(&c.Socket.Linger), Effect: ForNewConnections, Default: "false", Example: "true",
 			Text: "Sets `SO_LINGER` on AMQP connections."},
-		{Key: "tcp_listen_options.linger.timeout", Value: integer(&c.Socket.LingerSeconds, 31), Effect: ForNewConnections, Default: "0", Example: "5",
+		{Key: "tcp_listen_options.linger.timeout", Value: number(&c.Socket.LingerSeconds, fitting(31, typed.Seconds)), Effect: ForNewConnections, Default: "0", Example: "5",
 			Text: "The `SO_LINGER` timeout in seconds."},
 		{Key: "tcp_listen_options.sndbuf", Value: number(&c.Socket.SendBytes, socketBuffer).printIfSet(), Effect: ForNewConnections, Unset: "chosen by the kernel", Example: "196608",
 			Text: "The size in bytes of the kernel's send buffer for each AMQP connection."},
@@ -68,7 +69,7 @@ func clientRows(c *Config) []Row {
 // parseFirstFrame parses initial_frame_max. It raises a value below frameBytesMin without a warning, because
 // RabbitMQ's default used to be below that minimum.
 func parseFirstFrame(v string) (int64, error) {
-	n, err := parseBytes(v)
+	n, err := parseBinaryBytes(v)
 	return max(n, frameBytesMin), err
 }
 
@@ -76,7 +77,7 @@ func parseFirstFrame(v string) (int64, error) {
 // enables the addition, and its Boolean value selects whether the publisher's own value is overwritten.
 func interceptorMode(p *intercept.Mode) value {
 	return parsedValue(p, func(v string) (intercept.Mode, error) {
-		overwrite, err := ParseBool(v)
+		overwrite, err := typed.Bool(v)
 		if overwrite {
 			return intercept.Overwrite, err
 		}

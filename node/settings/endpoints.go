@@ -71,7 +71,11 @@ func (c *Config) addressErrors() (errs []error) {
 				errs = append(errs, fmt.Errorf("TLS on %s: %w", p.Address, err))
 			}
 		}
-		check(name, p.Address)
+		if path, isUnix := listener.UnixPath(p.Address); !isUnix {
+			check(name, p.Address)
+		} else if path == "" || p.Use != listener.AMQP {
+			errs = append(errs, fmt.Errorf("%s: %q: only AMQP can use a Unix socket, as in unix:/run/warren/amqp.sock:0", name, p.Address))
+		}
 		hasClientListener = hasClientListener || p.Use.ForClients()
 	}
 	if !hasClientListener {

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"fmt"
-	"math"
 	"net/url"
 	"path"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/node/listener"
 )
@@ -71,9 +71,9 @@ func (r *Reader) sharedHTTPRows(o *listener.HTTPOptions) []Row {
 			Text: "The only value is `none`, which clears the list of origins."},
 		{Key: "management.cors.allow_origins.N", Value: listValue(r, origins, &o.Origins, parseOrigin), Example: "https://app.example.com",
 			Text: "An origin whose web pages may call the HTTP API. `*` allows every origin, so any site that an operator visits can try passwords."},
-		{Key: "management.cors.max_age", Value: optionalValue(&o.PreflightSeconds, countValue), Unset: "1800 seconds", Example: "3600",
+		{Key: "management.cors.max_age", Value: optionalValue(&o.PreflightSeconds, secondsValue), Unset: "1800 seconds", Example: "3600",
 			Text: "How long a browser may cache the response to a preflight request, in seconds."},
-		{Key: "management.http.max_body_size", Value: countValue(&o.BodyBytesMax).printIfSet(), Unset: "10 MB", Example: "20000000",
+		{Key: "management.http.max_body_size", Value: number(&o.BodyBytesMax, orInfinity(typed.Bytes)).printIfSet(), Unset: "10 MB", Example: "20000000",
 			Text: "The largest request body of the HTTP API, in bytes."},
 		{Key: "management.listener.server.OPTION", Value: namedSetter(nil, acceptLegacyKey).withNameFilter(IsPortOption),
 			Text: "The legacy form of the limits and timeouts under `management.tcp`."},
@@ -87,11 +87,11 @@ func portRows(p *api.HTTPPort) []Row {
 			Text: "The maximum number of open connections on the port."},
 		{Key: "max_keepalive", Value: countValue(&p.RequestsMax).printIfSet(), Unset: "no limit", Example: "100",
 			Text: "The maximum number of requests per connection."},
-		{Key: "request_timeout", Value: milliseconds(&p.RequestTimeout, parseCount).printIfSet(), Unset: "5 s for headers, 60 s between requests", Example: "10000",
+		{Key: "request_timeout", Value: milliseconds(&p.RequestTimeout, orInfinity(typed.Milliseconds)).printIfSet(), Unset: "5 s for headers, 60 s between requests", Example: "10000",
 			Text: "The timeout in milliseconds for the headers of a request, and for the wait between requests."},
-		{Key: "idle_timeout", Value: milliseconds(&p.IdleTimeout, parseCount).printIfSet(), Example: "30000",
+		{Key: "idle_timeout", Value: milliseconds(&p.IdleTimeout, orInfinity(typed.Milliseconds)).printIfSet(), Example: "30000",
 			Text: "The longest pause within a request body, in milliseconds. A complete request must arrive within 60 seconds, or within this time if it is longer. An API request then times out after 25 seconds."},
-		{Key: "inactivity_timeout", Value: milliseconds(&p.InactivityTimeout, parseCount).printIfSet(), Example: "30000",
+		{Key: "inactivity_timeout", Value: milliseconds(&p.InactivityTimeout, orInfinity(typed.Milliseconds)).printIfSet(), Example: "30000",
 			Text: "The same as `idle_timeout`. If both are set, the shorter one applies."},
 		{Key: "compress", Value: negatedBool(&p.NoCompression).printIfSet(), Default: "true", Example: "false",
 			Text: "Uses gzip for the web UI, and for JSON and metrics responses of 1 KiB or more."},
@@ -115,7 +115,7 @@ func headerText(p *string) value {
 // sessionTimeout returns a value that is given in minutes.
 func sessionTimeout(p *time.Duration) value {
 	return parsedValue(p, func(v string) (time.Duration, error) {
-		minutes, err := parseNatural(v)
+		minutes, err := natural(typed.Minutes)(v)
 		if err == nil && minutes == 0 {
 			err = adjustedError("= 0 is ignored: sessions expire as they do by default")
 		}
@@ -123,19 +123,8 @@ func sessionTimeout(p *time.Duration) value {
 	}).printAs(strconv.Itoa(int(p.Minutes())))
 }
 
-func countValue(p *int) value { return number(p, parseCount) }
-
-// parseCount reads a non-negative integer or infinity. A number beyond 31 bits counts as infinity.
-func parseCount(v string) (int64, error) {
-	if v == "infinity" {
-		return math.MaxInt32, nil
-	}
-	n, err := strconv.ParseUint(v, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("%q must be a non-negative integer or infinity", v)
-	}
-	return int64(min(n, math.MaxInt32)), nil
-}
+func countValue(p *int) value   { return number(p, orInfinity(typed.Count)) }
+func secondsValue(p *int) value { return number(p, orInfinity(typed.Seconds)) }
 
 // parsePath normalizes a path to have a leading slash and no trailing slash. The root becomes "".
 func parsePath(v string) (string, error) {

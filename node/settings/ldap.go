@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"warren/auth/ldap"
+	"warren/internal/typed"
 )
 
 func (r *Reader) ldapRows(l *LDAPLogins) []Row {
@@ -12,7 +13,7 @@ func (r *Reader) ldapRows(l *LDAPLogins) []Row {
 		{Key: "auth_ldap.servers", Value: noneValue(&l.Servers, "; add a server with auth_ldap.servers.1"), Example: "none",
 			Text: "The only value is `none`, which clears the list of servers."},
 		{Key: "auth_ldap.servers.N", Value: listValue(r, "auth_ldap.servers", &l.Servers, parseText), Example: "ldap.example.com",
-			Text: "The host name of an LDAP server. The node uses the first server that responds."},
+			Text: "The host name of an LDAP server. If a server is unreachable, unavailable or slow to answer, the node also asks the next one."},
 		{Key: "auth_ldap.port", Value: integer(&l.Port, 16).printIfSet(), Unset: "389, or 636 with `auth_ldap.use_ssl`", Example: "3268",
 			Text: "The port of the LDAP servers."},
 		{Key: "auth_ldap.use_ssl", Value: boolean(&l.UseSSL), Default: "false", Example: "true",
@@ -78,5 +79,5 @@ func parseFiniteTimeout(v string) (int64, error) {
 	if v == "infinity" {
 		return 0, errIgnored
 	}
-	return parsePositive(v)
+	return positive(typed.Milliseconds)(v)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/node/logging"
 )
 
@@ -16,11 +17,11 @@ func logRows(c *Config) []Row {
 		{Key: "log.console.level", Value: levelValue(&c.LogLevel), Effect: OnReload, Default: "info", Example: "debug",
 			Env: "WARREN_LOG_LEVEL", Flag: "log-level", Help: "log `level`: debug, info, warning, error or none",
 			Text: "The log level: `debug`, `info`, `warning`, `error` or `none`. `notice` is read as `info`, and the levels above `error` as `error`. `warren ctl set_log_level` overrides all levels until the next reload."},
-		{Key: "log.file", Env: "WARREN_LOG_FILE", Value: textOr("false", &c.LogFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/warren.log",
+		{Key: "log.file", Env: "WARREN_LOG_FILE", Value: fileOrFalse(&c.LogFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/warren.log",
 			Text: "The path of the log file, or `false`. A reload reopens the file, so `logrotate` can move it first."},
 		{Key: "log.audit.console", Value: boolean(&c.AuditConsole), Effect: OnReload, Default: "false", Example: "true",
 			Text: "Writes the audit log to the console."},
-		{Key: "log.audit.file", Env: "WARREN_AUDIT_FILE", Value: textOr("false", &c.AuditFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/audit.json",
+		{Key: "log.audit.file", Env: "WARREN_AUDIT_FILE", Value: fileOrFalse(&c.AuditFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/audit.json",
 			Text: "The path of the audit log, or `false`. The audit log records logins, refusals and changes as JSON lines. A reload reopens the file."},
 	}, markLenient(logOptionRows(&c.Log)))
 }
@@ -48,7 +49,7 @@ func logOptionRows(o *logging.Options) []Row {
 			Text: "The log file's format: `plaintext` or `json`."},
 		{Key: "log.file.level", Value: optionalValue(&o.FileLevel, levelValue), Effect: OnReload, Unset: "the console's level", Example: "warning",
 			Text: "The log level of the log file."},
-		{Key: "log.file.rotation.size", Value: integer(&o.Rotation.Bytes, 63).printWhen(rotates), Effect: OnReload, Example: "10485760",
+		{Key: "log.file.rotation.size", Value: number(&o.Rotation.Bytes, natural(typed.Bytes)).printWhen(rotates), Effect: OnReload, Example: "10485760",
 			Text: "Rotates the log file at this size in bytes. A file that is also the audit log is never rotated."},
 		{Key: "log.file.rotation.date", Value: parsedValue(&o.Rotation.Schedule, parseSchedule).printIfSet(), Effect: OnReload, Example: "$D0",
 			Text: "Rotates the log file on a schedule. `$D0` is daily at 0:00, `$H30` hourly at minute 30, and `$W0D23` on Sundays at 23:00. `$M1D0` and `$MLD0` are the first and the last day of each month."},

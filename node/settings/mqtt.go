@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"warren/frontend"
+	"warren/internal/typed"
 	"warren/node/certificate"
 )
 
@@ -77,7 +78,7 @@ func (c *Config) MQTTNotice() string {
 
 func (r *Reader) mqttRows(c *Config) []Row {
 	m := &c.MQTT
-	id, packetBytes := &m.CertificateClientID, clamp(parsePositive, 1, packetBytesMax)
+	id, packetBytes := &m.CertificateClientID, clamp(positive(typed.Bytes), 1, packetBytesMax)
 	return printIf(c.ServesMQTT(), withPrefix("mqtt.", []Row{
 		{Key: "listeners.tcp", Value: noneValue(&m.Listen, "; set an address with mqtt.listeners.tcp.default"), Example: "none",
 			Text: "The only value is `none`, which disables MQTT without TLS."},
@@ -114,7 +115,7 @@ func (r *Reader) mqttRows(c *Config) []Row {
 			Text: "Like `ssl_cert_login_san_index`, for the client ID."},
 		{Key: "disconnect_on_unauthorized", Value: negatedBool(&m.KeepUnauthorized), Default: "true", Example: "false",
 			Text: "Disconnects a client that publishes or subscribes without permission."},
-		{Key: "max_keepalive", Value: integer(&m.KeepAliveMaxSeconds, 16), Default: "0", Example: "300",
+		{Key: "max_keepalive", Value: number(&m.KeepAliveMaxSeconds, fitting(16, typed.Seconds)), Default: "0", Example: "300",
 			Text: "The longest keep-alive of an MQTT 5.0 client in seconds, or 0 for no limit. RabbitMQ does not have this key."},
 		{Key: "prefetch", Value: number(&m.Prefetch, clamp(zeroMeans(prefetchMax, parseNatural), 1, prefetchMax)), Default: "128", Example: "10",
 			Text: "The most unacknowledged messages that a client receives. RabbitMQ's default is 10."},
@@ -128,21 +129,21 @@ func (r *Reader) mqttRows(c *Config) []Row {
 			Text: "The largest `CONNECT` packet, in bytes."},
 		{Key: "max_packet_size_authenticated", Value: number(&m.PacketBytesMax, packetBytes), Default: "16777216", Example: "65536",
 			Text: "The largest other packet, in bytes. `max_message_size` also limits its payload."},
-		{Key: "max_queued_bytes", Value: number(&m.QueuedBytesMax, clamp(parseBytes, 1, math.MaxInt64)), Default: "16777216", Example: "1MiB",
+		{Key: "max_queued_bytes", Value: number(&m.QueuedBytesMax, clamp(natural(typed.Bytes), 1, math.MaxInt64)), Default: "16777216", Example: "1MiB",
 			Text: "The messages that may wait for a client without a persistent session. RabbitMQ does not have this key."},
-		{Key: "retained_max_bytes", Value: number(&m.RetainedBytesMax, parseBytes), Default: "1073741824", Example: "64MiB",
+		{Key: "retained_max_bytes", Value: number(&m.RetainedBytesMax, natural(typed.Bytes)), Default: "1073741824", Example: "64MiB",
 			Text: "The size of each vhost's retained messages, or 0 for no limit. Set the same on all nodes. RabbitMQ does not have this key."},
-		{Key: "max_session_expiry_interval_seconds", Value: number(&m.SessionExpiryMaxSeconds, parseSessionExpiry(1)), Default: "86400", Example: "infinity",
+		{Key: "max_session_expiry_interval_seconds", Value: number(&m.SessionExpiryMaxSeconds, parseSessionExpiry(typed.Seconds, 1)), Default: "86400", Example: "infinity",
 			Text: "The longest time that a session outlives its connection, or `infinity`."},
-		{Key: "subscription_ttl", Value: number(&m.SessionExpiryMaxSeconds, parseSessionExpiry(1000)).neverPrint(), Example: "1800000",
+		{Key: "subscription_ttl", Value: number(&m.SessionExpiryMaxSeconds, parseSessionExpiry(typed.Milliseconds, 1000)).neverPrint(), Example: "1800000",
 			Text: "The same in milliseconds, as in RabbitMQ 3.12."},
 	}))
 }
 
 // parseSessionExpiry returns a parser for a time in the given units, whose result is in seconds.
-func parseSessionExpiry(unitsPerSecond int64) func(string) (int64, error) {
+func parseSessionExpiry(unit typed.Unit, unitsPerSecond int64) func(string) (int64, error) {
 	return withKeywords("infinity undefined", math.MaxUint32, func(v string) (int64, error) {
-		n, err := parseNatural(v)
+		n, err := natural(unit)(v)
 		return min(n/unitsPerSecond, math.MaxUint32), err
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/textfile"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -36,7 +37,7 @@ func (r *Reader) nodeRows(c *Config) []Row {
 			Text: "The only value is `none`, which disables AMQP without TLS."},
 		// In a file, default is one of these names. The variable and the flag replace all addresses.
 		{Key: "listeners.tcp.NAME", Value: r.addressListValue("listeners.tcp", &c.AMQPListen), Example: "5673",
-			Text: "A port or address for AMQP without TLS. There can be any number of them. If a file sets any, port 5672 is opened only if it is listed."},
+			Text: "A port or address for AMQP without TLS. There can be any number of them. If a file sets any, port 5672 is opened only if it is listed. `unix:/run/warren/amqp.sock:0` is a Unix socket, whose clients count as local."},
 		{Key: "listeners.tcp.default", Value: addressValue(&c.AMQPListen), Default: ":5672", Example: "127.0.0.1:5673",
 			Env: "WARREN_AMQP_LISTEN", Flag: "amqp-listen", Help: "`address` for AMQP clients",
 			Text: "The port or address for AMQP without TLS, or `none`. Separate several addresses with commas."},
@@ -47,6 +48,10 @@ func (r *Reader) nodeRows(c *Config) []Row {
 			Text: "Sets only the port of `management.tcp.listen`."},
 		{Key: "management.tcp.ip", Value: hostValue(&c.HTTPListen, "15672"), Unset: "all interfaces", Example: "127.0.0.1",
 			Text: "Sets only the IP address of `management.tcp.listen`."},
+		r.httpListenerRow("management.listeners.tcp", "15673", "for the web UI and the HTTP API without TLS"),
+		r.httpListenerRow("management.listeners.ssl", "15675", "for the web UI and the HTTP API over TLS"),
+		r.httpListenerRow("prometheus.listeners.tcp", "15693", "for metrics without TLS"),
+		r.httpListenerRow("prometheus.listeners.ssl", "15694", "for metrics over TLS"),
 		{Key: "management.listener.port", Value: validateOnly(parseText), Example: "8080",
 			Text: "RabbitMQ's legacy form of `management.tcp.port`. If a file has both forms of a key, the current form applies."},
 		{Key: "management.listener.ip", Value: validateOnly(parseText), Example: "127.0.0.1",
@@ -72,6 +77,16 @@ func (r *Reader) nodeRows(c *Config) []Row {
 		{Key: "node_tags.NAME", Value: labelsValue(c, "node_tags."), Effect: OnReload, Example: "eu-west-1a",
 			Text: "A label of this node in `/api/overview`."},
 	}
+}
+
+// httpListenerRow returns the row for a list of addresses, which the loader combines with the port's other keys.
+func (r *Reader) httpListenerRow(list, example, purpose string) Row {
+	addresses := namedSetter(nil, func(name, text string) error {
+		r.putListEntry(list, name, parseAddress(text))
+		return nil
+	})
+	return Row{Key: list + ".NAME", Value: addresses, Example: example,
+		Text: "A port or address " + purpose + ". There can be any number of them. If a file sets any, the default port is opened only if it is listed."}
 }
 
 func clusterRows(c *Config) []Row {
@@ -208,9 +223,10 @@ func labelsValue(c *Config, prefix string) value {
 	return v
 }
 
+// durationValue returns a value that accepts a duration, or a number of milliseconds.
 func durationValue(p *time.Duration) value {
 	return parsedValue(p, func(v string) (time.Duration, error) {
-		ms, err := parseDuration(v)
+		ms, err := natural(typed.Milliseconds)(v)
 		return mq.Duration(ms), err
 	})
 }
@@ -259,11 +275,10 @@ func parseIP(v string) (string, error) {
 	return v, nil
 }
 
-// parseDiskLimit parses 0 as one byte, because 0 selects the default in a Config.
 // parseDiskLimit parses a size for a field whose zero value selects the default, so it returns 1 for 0.
 func parseDiskLimit(v string) (uint64, error) {
-	n, err := api.ParseSize(v)
-	return max(n, 1), err
+	n, err := natural(typed.Bytes)(v)
+	return uint64(max(n, 1)), err
 }
 
 func parseMultiple(v string) (float64, error) {

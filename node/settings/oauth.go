@@ -89,6 +89,8 @@ func (r *Reader) serverRows(s *oauth.Server) []Row {
 			Text: "The type of the entries in the `authorization_details` claim that grant permissions (RFC 9396)."},
 		{Key: "scope_prefix", Value: optionalValue(&s.Prefix, text), Unset: "the audience and a dot", Example: "warren.",
 			Text: "The prefix of the scopes that apply to this cluster. `''` means no prefix."},
+		{Key: "scope_pattern_syntax", Value: optionalValue(&s.RegexpScopes, func(p *bool) value { return choice(p, "wildcard regex", false, true) }), Unset: "`wildcard`", Example: "regex",
+			Text: "With `regex`, the vhost, the name and the routing key of a scope are regular expressions, each of which must match a whole name."},
 		{Key: "verify_aud", Value: optionalValue(&s.AnyAudience, negatedBool), Unset: "enabled", Example: "false",
 			Text: "`false` also accepts tokens that were issued for other audiences."},
 		{Key: "additional_scopes_key", Value: text(&s.AdditionalScopes).printIfSet(), Example: "realm_access.roles",
@@ -112,6 +114,10 @@ func (r *Reader) providerRows(p *oauth.Provider) []Row {
 			Text: "The URL of the identity provider. The node finds the signing keys through the provider's discovery document."},
 		{Key: "verify_issuer", Value: optionalValue(&p.VerifyIssuer, boolean), Unset: "disabled", Example: "true",
 			Text: "`true` accepts only tokens whose `iss` claim names this provider. Enable it if the provider signs the tokens of other tenants with the same keys."},
+		{Key: "discovery.verify_issuer", Value: optionalValue(&p.VerifyDiscoveredIssuer, boolean), Unset: "disabled", Example: "true",
+			Text: "`true` refuses a discovery document that names another issuer than the configured one."},
+		{Key: "discovery.verify_https_endpoints", Value: optionalValue(&p.AllowDiscoveredHTTP, negatedBool), Unset: "enabled", Example: "false",
+			Text: "`false` accepts a discovery document with `http://` endpoints on other hosts. An attacker on the network can then forge tokens."},
 		{Key: "discovery_endpoint_path", Value: text(&p.DiscoveryPath).printIfSet(), Unset: "the path `/.well-known/openid-configuration`", Example: "/discovery",
 			Text: "The path of the discovery document, relative to the issuer."},
 		{Key: "discovery_endpoint_params.NAME", Value: urlQueryValue(&p.DiscoveryQuery), Example: "my-app",
@@ -157,7 +163,7 @@ func signInRows(s *oauth.SignInOptions) []Row {
 		{Key: "management.oauth_authorization_endpoint_params.NAME", Value: urlQueryValue(&s.PageQuery), Example: "rabbitmq",
 			Text: "An additional parameter for the provider's login page."},
 		{Key: "management.oauth_token_endpoint_params.NAME", Value: urlQueryValue(&s.TokenQuery), Example: "rabbitmq",
-			Text: "An additional parameter for token requests."},
+			Text: "An additional parameter for the requests that obtain or refresh a token."},
 	}
 }
 

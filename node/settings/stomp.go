@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend/stomp"
 	"warren/frontend/websocket"
+	"warren/internal/typed"
 )
 
 // STOMP has the listeners and the options of STOMP. The options also apply to Web STOMP.
@@ -61,7 +62,9 @@ func (r *Reader) stompRows(c *Config) []Row {
 			Text: "Requeues the messages of a `NACK` frame without a `requeue` header. `false` discards or dead-letters them."},
 		{Key: "stomp.hide_server_info", Value: boolean(&s.HideServerInfo), Default: "false", Example: "true",
 			Text: "Omits the `server` header from the `CONNECTED` frame."},
-		{Key: "stomp.max_frame_size", Value: number(&s.FrameBytesMax, clamp(parsePositive, 1, 2*messageBytesMax)), Default: "4194304", Example: "16777216",
+		{Key: "stomp.max_connections", Value: limitValue(&s.ConnectionMax), Default: "infinity", Example: "1000",
+			Text: "The most STOMP connections on the node. Those over WebSocket are counted separately, against the same limit."},
+		{Key: "stomp.max_frame_size", Value: number(&s.FrameBytesMax, clamp(positive(typed.BinaryBytes), 1, 2*messageBytesMax)), Default: "4194304", Example: "16777216",
 			Text: "The largest frame that a client may send, in bytes. `max_message_size` also limits its body."},
 	})
 }

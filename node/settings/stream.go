@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"warren/frontend/stream"
+	"warren/internal/typed"
 )
 
 // Stream has the listeners and the options of the stream protocol.
@@ -39,24 +40,29 @@ func (r *Reader) streamRows(c *Config) []Row {
 			Text: "Like `stream.advertised_host`, for TLS."},
 		{Key: "stream.advertised_tls_port", Value: port(&s.AdvertisedTLS.Port), Unset: "the port that the client reached", Example: "15551",
 			Text: "Like `stream.advertised_port`, for TLS."},
-		{Key: "stream.frame_max", Value: numberOrOff(&s.FrameBytesMax, frameBytesMin, messageBytesMax), Default: "1048576", Example: "4194304",
+		{Key: "stream.frame_max", Value: numberOrOff(&s.FrameBytesMax, typed.BinaryBytes, frameBytesMin, messageBytesMax), Default: "1048576", Example: "4194304",
 			Text: "The largest frame in bytes that the node proposes to clients. With 0, only `max_message_size` limits a frame."},
 		{Key: "stream.initial_frame_max", Value: number(&s.InitialFrameBytesMax, clamp(parseFirstFrame, frameBytesMin, firstFrameBytesMax)), Default: "8192", Example: "32768",
 			Text: "Like `initial_frame_max`, until a stream client has opened its vhost."},
-		{Key: "stream.heartbeat", Value: numberOrOff(&s.HeartbeatSeconds, 1, math.MaxUint16), Default: "60", Example: "30",
+		{Key: "stream.heartbeat", Value: numberOrOff(&s.HeartbeatSeconds, typed.Seconds, 1, math.MaxUint16), Default: "60", Example: "30",
 			Text: "Like `heartbeat`, for stream clients."},
 		{Key: "stream.max_connections", Value: limitValue(&s.ConnectionMax), Default: "infinity", Example: "1000",
 			Text: "The most connections of stream clients to this node."},
 		{Key: "stream.max_super_stream_partitions", Value: number(&s.PartitionMax, withKeywords("infinity", math.MaxInt32, parseLimit)), Default: "1000", Example: "100",
 			Text: "The most partitions of a super stream that a stream client creates. No super stream can have more than 1000."},
-		{Key: "stream.max_uncompressed_sub_entry_batch_size", Value: number(&s.BatchBytesMax, parseLimit), Default: "67108864", Example: "1048576",
+		{Key: "stream.max_uncompressed_sub_entry_batch_size", Value: number(&s.BatchBytesMax, capped(positive(typed.Bytes))), Default: "67108864", Example: "1048576",
 			Text: "The largest size in bytes of a sub-batch before compression. `max_message_size` also limits it."},
 	})
 }
 
 // numberOrOff returns a value that accepts a number within bounds, or 0, which is stored as stream.Off.
-func numberOrOff(p *int, lo, hi int64) value {
-	v := number(p, withKeywords("0", stream.Off, clamp(parseNatural, lo, hi)))
+func numberOrOff(p *int, unit typed.Unit, lo, hi int64) value {
+	v := number(p, func(text string) (int64, error) {
+		if n, err := unit.Parse(text); err == nil && n == 0 {
+			return stream.Off, nil
+		}
+		return clamp(natural(unit), lo, hi)(text)
+	})
 	if *p == stream.Off {
 		return v.printAs("0")
 	}

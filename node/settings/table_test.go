@@ -30,12 +30,12 @@ func TestRowsAreWellFormed(t *testing.T) {
 
 func TestParseDuration(t *testing.T) {
 	for v, want := range map[string]int64{"1500": 1500, "1500ms": 1500, "1.5s": 1500, "1H30M": 5400000, "1w2d": 777600000, "1f": 1209600000, "0": 0} {
-		if got, err := parseDuration(v); err != nil || got != want {
+		if got, err := parsePolicyMs(v); err != nil || got != want {
 			t.Errorf("%s = %d ms (%v), want %d", v, got, err, want)
 		}
 	}
 	for _, v := range []string{"", "-1", "1x", "s", "1.s", "1e9d", "99999999999999999999w"} {
-		if got, err := parseDuration(v); err == nil {
+		if got, err := parsePolicyMs(v); err == nil {
 			t.Errorf("%q = %d ms, want an error", v, got)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/node/certificate"
 )
 
@@ -82,7 +83,7 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "The address for metrics over TLS. The metrics port without TLS is then closed, unless it is configured explicitly."},
 		{Key: "prometheus.ssl.port", Value: portValue(&c.MetricsTLS.Listen), Unset: "15691, if any `prometheus.ssl` key is set", Example: "9443",
 			Text: "Sets only the port of `prometheus.ssl.listen`."},
-		{Key: "management.listener.ssl", Value: validateOnly(ParseBool), Default: "false", Example: "true",
+		{Key: "management.listener.ssl", Value: validateOnly(typed.Bool), Default: "false", Example: "true",
 			Text: "Reads the legacy `management.listener` keys as `management.ssl` keys, with 15672 as the default port."},
 		{Key: "management.listener.ssl_opts.OPTION", Value: namedSetter(nil, acceptLegacyKey),
 			Text: "The legacy form of the TLS options under `management.ssl`. It needs `management.listener.ssl = true`."},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/definitions"
 )
@@ -17,7 +18,7 @@ type Permissions struct{ Configure, Write, Read string }
 func (r *Reader) userRows(c *Config) []Row {
 	loopbackUser := func(name, text string) error {
 		// RabbitMQ reads any other word as false. A misspelled true must not admit guest from any host.
-		if _, err := ParseBool(text); err != nil && text != "" {
+		if _, err := typed.Bool(text); err != nil && text != "" {
 			r.addAdvice(fmt.Sprintf("loopback_users.%s = %s has no effect: write true to restrict that user to this machine, or false to allow any host", name, text))
 			return nil
 		}

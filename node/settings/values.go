@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/typed"
 	"warren/management/api"
 )
 
@@ -144,16 +145,26 @@ func textOr(empty string, p *string) value {
 	return parsedValue(p, withKeywords(empty, "", parseText)).printAs(cmp.Or(*p, empty))
 }
 
+// fileOrFalse returns a value for the path of an optional file.
+func fileOrFalse(p *string) value {
+	return parsedValue(p, func(v string) (string, error) {
+		if on, err := typed.Bool(v); err == nil && !on {
+			return "", nil
+		}
+		return v, nil
+	}).printAs(cmp.Or(*p, "false"))
+}
+
 func commaList(p *[]string) value {
 	return parsedValue(p, func(v string) ([]string, error) { return api.ParseList(v), nil }).printAs(strings.Join(*p, ","))
 }
 
-func boolean(p *bool) value { return parsedValue(p, ParseBool) }
+func boolean(p *bool) value { return parsedValue(p, typed.Bool) }
 
 // negatedBool returns the value for a Boolean field that holds the opposite of its key.
 func negatedBool(p *bool) value {
 	return parsedValue(p, func(v string) (bool, error) {
-		on, err := ParseBool(v)
+		on, err := typed.Bool(v)
 		return !on, err
 	}).printAs(strconv.FormatBool(!*p))
 }
@@ -165,6 +176,9 @@ func choice[T comparable](p *T, words string, values ...T) value {
 	return parsedValue(p, func(v string) (T, error) {
 		if i := slices.Index(choices, v); i >= 0 {
 			return values[i], nil
+		}
+		if on, err := typed.Bool(v); err == nil && slices.Contains(choices, strconv.FormatBool(on)) {
+			return values[slices.Index(choices, strconv.FormatBool(on))], nil
 		}
 		return *p, fmt.Errorf("%q must be %s or %s", v, strings.Join(choices[:len(choices)-1], ", "), choices[len(choices)-1])
 	}).printAs(choices[max(0, slices.Index(values, *p))])
@@ -182,11 +196,9 @@ func number[T, N numeric](p *T, parse func(string) (N, error)) value {
 }
 
 // integer returns a value for a non-negative integer that fits in the given number of bits.
-func integer[T numeric](p *T, bits int) value {
-	return number(p, func(v string) (uint64, error) { return ParseWhole(v, bits) })
-}
+func integer[T numeric](p *T, bits int) value { return number(p, fitting(bits, typed.Count)) }
 
-func sizeValue(p *uint64) value { return parsedValue(p, api.ParseSize) }
+func sizeValue(p *uint64) value { return number(p, natural(typed.Bytes)) }
 
 // limitValue returns a value that accepts a positive number, or "infinity", which is stored as 0.
 func limitValue(p *int) value {
@@ -210,7 +222,7 @@ func milliseconds(p *time.Duration, parse func(string) (int64, error)) value {
 
 // timeoutValue returns a value that accepts milliseconds or "infinity".
 func timeoutValue(p *time.Duration) value {
-	return milliseconds(p, withKeywords("infinity", math.MaxInt64, parsePositive))
+	return milliseconds(p, withKeywords("infinity", math.MaxInt64, positive(typed.Milliseconds)))
 }
 
 func addressValue(p *string) value {
@@ -315,7 +327,7 @@ func (r *Reader) addressListValue(key string, p *string) value {
 
 // setMember adds name to a set if text parses as true, and removes it otherwise.
 func setMember(set *[]string, name, text string) error {
-	on, err := ParseBool(text)
+	on, err := typed.Bool(text)
 	*set = slices.DeleteFunc(slices.Clone(*set), func(member string) bool { return member == name })
 	if on {
 		*set = append(*set, name)

@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/topology"
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/mq"
 )
 
@@ -69,7 +70,7 @@ func limitRows(l *DefaultLimits) []Row {
 			Text: "The vhost's connection limit."},
 		{Key: "max_queues", Value: intArgumentValue(&l.Limits, "max-queues", parsePositive), Effect: ForNewVHosts, Example: "1000",
 			Text: "The vhost's queue limit."},
-		{Key: "max_bytes", Value: intArgumentValue(&l.Limits, meta.MaxBytesLimit, parseBytes), Effect: ForNewVHosts, Example: "10GB",
+		{Key: "max_bytes", Value: intArgumentValue(&l.Limits, meta.MaxBytesLimit, natural(typed.Bytes)), Effect: ForNewVHosts, Example: "10GB",
 			Text: "The vhost's quota for the size of its messages."},
 	}
 }
@@ -88,9 +89,9 @@ func policyRows(p *DefaultPolicy) []Row {
 			all = append(all, Row{Key: key, Value: intArgumentValue(&p.Definition, strings.ReplaceAll(key, "_", "-"), parse), Effect: ForNewVHosts, Example: example, Text: text})
 		}
 	}
-	add("expires message_ttl", parseDuration, "1h30m", "The policy's `expires` and `message-ttl`, as a duration or in milliseconds.")
+	add("expires message_ttl", parsePolicyMs, "1h30m", "The policy's `expires` and `message-ttl`, as a duration or in milliseconds.")
 	add("max_length max_in_memory_length delivery_limit", parsePositive, "1000", "The policy's `max-length`, `max-in-memory-length` and `delivery-limit`.")
-	add("max_length_bytes max_in_memory_bytes", parseBytes, "64MB", "The policy's `max-length-bytes` and `max-in-memory-bytes`. `KB`, `MB` and `GB` are powers of 1024.")
+	add("max_length_bytes max_in_memory_bytes", parseBinaryBytes, "64MB", "The policy's `max-length-bytes` and `max-in-memory-bytes`. `KB`, `MB` and `GB` are powers of 1024.")
 	return all
 }
 

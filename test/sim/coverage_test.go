@@ -76,8 +76,9 @@ func exemptions() map[string][]string {
 		"the MQTT schedules have no response topics and no operator": {
 			"x-reply-to-topic", "command delete_mqtt_session", "command delete_retained_messages",
 		},
-		"it is a synonym of CONNECT":  {"STOMP STOMP"},
-		"schedules name their queues": {"x-name-prefix"},
+		"it is a synonym of CONNECT":   {"STOMP STOMP"},
+		"schedules name their queues":  {"x-name-prefix"},
+		"only its default is accepted": {"x-stream-initial-offset"},
 		"it changes no state": {
 			"command report", "command ping", "command await_startup", "command wait", "command version", "command await_online_nodes",
 			"command authenticate_user", "command hash_password", "command export_definitions",

@@ -3,6 +3,7 @@ package arguments
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"warren/fsm/meta"
 	"warren/internal/typo"
@@ -37,7 +38,7 @@ func ApplyChange(v *meta.View, q *meta.Queue, change mq.QueueChange) (*meta.Queu
 		return nil, invalidf("the arguments of queue '%s' in vhost '%s' would take %d bytes, and the limit is %d", q.Name, q.VHost, size, changedArgsBytesMax)
 	}
 
-	next.Former = q.FormerAfterChange(&next, v.NowMs())
+	next.Former = q.FormerAfterChange(&next, v.NowMs(), v.Level())
 	if err := next.CheckFormerCount(); err != nil {
 		return nil, err
 	}
@@ -105,6 +106,9 @@ func checkNames(q *meta.Queue, change mq.QueueChange) error {
 		case slices.Contains(names[:i], name):
 			return cannotChange(q, "the change names the argument '"+name+"' more than once")
 		case isPresent || queuearg.Argument(name).Name != "":
+		case i < len(change.Unset) && strings.Contains(name, "="):
+			bareName, _, _ := strings.Cut(name, "=")
+			return cannotChange(q, "to remove an argument, give only its name: '"+bareName+"', not '"+name+"'")
 		case whyNoArgument(name) != "":
 			return cannotChange(q, "'"+name+"' is not an argument of a queue. "+whyNoArgument(name))
 		case intendedName(name) != "":

@@ -40,14 +40,14 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 		"'exclusive' is not an argument of a queue. It is a flag":   {change: mq.QueueChange{Unset: []string{"exclusive"}}},
 		"so use set_policy": {change: mq.QueueChange{Set: tableOf("federation-upstream", "u")}},
 
-		"x-overflow must be one of drop-head, reject-publish, reject-publish-dlx":   {change: mq.QueueChange{Set: tableOf("x-overflow", "reject")}},
-		"x-keep-acknowledged must be 0, or a positive number with one of the units": {change: mq.QueueChange{Set: tableOf("x-keep-acknowledged", "2d")}},
-		"x-max-priority must be an integer from 0 to 255":                           {change: mq.QueueChange{Set: tableOf("x-max-priority", int32(256))}},
-		"x-max-length must be an integer of at least 0":                             {change: mq.QueueChange{Set: tableOf("x-max-length", "many")}},
-		"x-single-active-consumer must be true or false":                            {change: mq.QueueChange{Set: tableOf("x-single-active-consumer", "yes")}},
-		"must be a text of at most 255 bytes":                                       {change: mq.QueueChange{Set: tableOf("x-dead-letter-exchange", "", "x-dead-letter-routing-key", int32(1))}},
-		"x-max-age applies only to streams":                                         {change: mq.QueueChange{Set: tableOf("x-max-age", "7D")}},
-		"x-max-length does not apply to streams":                                    {meta.Queue{Args: tableOf("x-queue-type", "stream")}, mq.QueueChange{Set: tableOf("x-max-length", int32(1))}},
+		"x-overflow must be one of drop-head, reject-publish, reject-publish-dlx": {change: mq.QueueChange{Set: tableOf("x-overflow", "reject")}},
+		"x-keep-acknowledged must be 0, or a positive duration":                   {change: mq.QueueChange{Set: tableOf("x-keep-acknowledged", "2d")}},
+		"x-max-priority must be an integer from 0 to 255":                         {change: mq.QueueChange{Set: tableOf("x-max-priority", int32(256))}},
+		"x-max-length must be an integer of at least 0":                           {change: mq.QueueChange{Set: tableOf("x-max-length", "many")}},
+		"x-single-active-consumer must be true or false":                          {change: mq.QueueChange{Set: tableOf("x-single-active-consumer", "yes")}},
+		"must be a text of at most 255 bytes":                                     {change: mq.QueueChange{Set: tableOf("x-dead-letter-exchange", "", "x-dead-letter-routing-key", int32(1))}},
+		"x-max-age applies only to streams":                                       {change: mq.QueueChange{Set: tableOf("x-max-age", "7D")}},
+		"x-max-length does not apply to streams":                                  {meta.Queue{Args: tableOf("x-queue-type", "stream")}, mq.QueueChange{Set: tableOf("x-max-length", int32(1))}},
 		"x-dead-letter-routing-key needs x-dead-letter-exchange": {
 			meta.Queue{Args: tableOf("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "k")},
 			mq.QueueChange{Unset: []string{"x-dead-letter-exchange"}},
@@ -79,7 +79,7 @@ func TestChangeKeepsInvalidArgumentOfOlderBuild(t *testing.T) {
 func TestArgumentsWithoutPolicyAreFixedOrAppliedByLeaders(t *testing.T) {
 	applied := []string{"x-max-priority", "x-single-active-consumer"}
 	for row := range queuearg.All() {
-		needsDecision := row.IsArgument() && row.Policy == queuearg.NoPolicy && row.Support == queuearg.Supported
+		needsDecision := row.IsArgument() && row.Policy == queuearg.NoPolicy && row.Support == queuearg.Supported || row.Name == queuearg.InitialOffset
 		if isFixed := needsDecision && !slices.Contains(applied, row.Name); isFixed != (row.Fixed != "") {
 			t.Errorf("%s has the reason %q for being fixed", row.Name, row.Fixed)
 		}

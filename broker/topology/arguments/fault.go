@@ -30,7 +30,7 @@ func explainFault(f mq.Field, args mq.Table) string {
 
 // describeValues returns the values that a row allows.
 func describeValues(row queuearg.Row) string {
-	const age = "a positive number with one of the units Y, M, D, h, m, s, such as 2h or 7D"
+	const age = "a positive duration, such as 2h or 7D"
 	switch {
 	case row.Values != nil:
 		return "one of " + strings.Join(row.Values, ", ")

@@ -9,7 +9,7 @@ import (
 )
 
 // onceUnchecked lists the arguments that old releases did not know, and so stored with any value.
-var onceUnchecked = []string{queuearg.DeliveryRate, queuearg.GroupHeader, queuearg.AtomicTransactions, queuearg.KeepAcknowledged}
+var onceUnchecked = []string{queuearg.DeliveryRate, queuearg.GroupHeader, queuearg.AtomicTransactions, queuearg.KeepAcknowledged, queuearg.InitialOffset}
 
 // ToCheck returns the arguments of a declaration that must be valid; see mq.QueueDeclare.KeepsInvalidArgs.
 func ToCheck(op mq.QueueDeclare) mq.Table {

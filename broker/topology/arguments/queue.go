@@ -35,7 +35,27 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 			return notImplemented("argument '%s' of %s is not supported", f.Key, queue)
 		}
 	}
+	if offset, _ := args.Int(queuearg.InitialOffset); offset != 0 {
+		return notImplemented("argument '%s' of %s is not supported: the offsets of a stream begin at 0", queuearg.InitialOffset, queue)
+	}
 	return nil
+}
+
+// WithStoredAges converts the values of Warren's own ages to their stored form, such as 90min to 90m, and records the
+// form in which they were given.
+func WithStoredAges(args mq.Table) mq.Table {
+	text, _ := args.String(queuearg.KeepAcknowledged)
+	if text == "" {
+		return args
+	}
+
+	age, err := queuearg.Argument(queuearg.KeepAcknowledged).Read(text)
+	if err != nil || age == text {
+		return args
+	}
+
+	set := meta.WithGiven(mq.Table{{Key: queuearg.KeepAcknowledged, Value: age}}, mq.Table{{Key: queuearg.KeepAcknowledged, Value: text}})
+	return changeArgs(args, mq.QueueChange{Set: set})
 }
 
 func valueFault(f mq.Field, args mq.Table) string {

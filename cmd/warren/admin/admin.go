@@ -17,10 +17,10 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"warren/internal/typed"
 	"warren/management/client"
 )
 
@@ -105,10 +105,15 @@ func (l *commandLine) baseURL() string {
 }
 
 func (l *commandLine) httpClient() (*http.Client, error) {
-	timeout, err := time.ParseDuration(cmp.Or(l.options["timeout"], "120") + "s")
-	if err != nil {
-		return nil, errors.New("--timeout takes a number of seconds")
+	text := cmp.Or(l.options["timeout"], "120")
+	if strings.Trim(text, "0123456789.") == "" {
+		text += "s"
 	}
+	timeout, err := typed.Duration(text)
+	if err != nil {
+		return nil, fmt.Errorf("--timeout takes a number of seconds: %w", err)
+	}
+
 	tlsConfig := &tls.Config{InsecureSkipVerify: l.options["insecure"] != ""}
 	if file := l.options["ssl-ca-cert-file"]; file != "" {
 		text, err := os.ReadFile(file)

@@ -8,8 +8,9 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"warren/internal/typed"
 )
 
 // command is a request to the HTTP API.
@@ -175,7 +176,7 @@ func (l *commandLine) requestBody(in io.Reader) ([]byte, error) {
 func parseField(name, text string) (value any, err error) {
 	switch name {
 	case "durable", "auto_delete", "internal", "tracing", "predeclared_source", "predeclared_destination", "trust_user_id":
-		if value, err = strconv.ParseBool(text); err != nil {
+		if value, err = typed.Bool(text); err != nil {
 			return nil, fmt.Errorf("%s is either true or false", name)
 		}
 		return value, nil

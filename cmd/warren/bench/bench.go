@@ -15,6 +15,8 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
+	"warren/cmd/warren/typedflag"
+	"warren/internal/typed"
 	"warren/management/api"
 )
 
@@ -101,6 +103,7 @@ func Command() *cobra.Command {
 	f.IntVar(&o.queues, "queues", 1, "`number` of queues")
 	f.IntVar(&o.keys, "keys", 0, "order each queue by this `number` of keys (Warren only)")
 	f.IntVar(&o.sizeBytes, "size", 1024, "message body size in `bytes`")
+	typedflag.SetUnit(f.Lookup("size"), typed.Bytes)
 	f.IntVar(&o.confirmWindow, "confirm-window", 256, "maximum unconfirmed `messages` per publisher; 0 disables confirms")
 	f.IntVar(&o.prefetch, "prefetch", 256, "maximum unacknowledged `messages` per consumer; 0 means unlimited")
 	f.Float64Var(&o.rate, "rate", 0, "total publish rate in `messages` per second (default unlimited)")

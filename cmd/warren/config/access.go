@@ -23,7 +23,7 @@ const (
 // runs after all files have been read. If both forms of a key are set, the newer form takes precedence.
 func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
-	useTLS, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
+	useTLS := r.isOn(legacyPrefix + "ssl")
 	if useTLS {
 		prefix, legacy["port"] = "management.ssl.", "15672" // the legacy listener's default port is the same with TLS
 	}
@@ -72,7 +72,7 @@ func (r *configReader) finalizeAccess() error {
 func (r *configReader) warnOverriddenLoopbackUsers() {
 	for _, key := range slices.Sorted(maps.Keys(r.values)) {
 		user, ok := strings.CutPrefix(key, "loopback_users.")
-		if on, _ := settings.ParseBool(r.values[key]); ok && on && !slices.Contains(r.cfg.LoopbackUsers, user) {
+		if ok && r.isOn(key) && !slices.Contains(r.cfg.LoopbackUsers, user) {
 			r.cfg.Advice = append(r.cfg.Advice, key+" restricts nothing, because another setting replaces the list: remove one of the two")
 		}
 	}
@@ -110,16 +110,14 @@ func isAnyHost(host string) bool { return host == "" || net.ParseIP(host).IsUnsp
 // there without a login would bypass that restriction.
 func (r *configReader) metricsPortsRestricted() bool {
 	c := r.cfg
-	var openListeners []string // the metrics ports that accept any client
-	if c.MetricsListen != "" {
-		openListeners = append(openListeners, c.MetricsListen)
-	}
-	if c.MetricsTLS.Listen != "" && !c.MetricsTLS.Require {
-		openListeners = append(openListeners, c.MetricsTLS.Listen)
+	openListeners := api.ParseList(c.MetricsListen) // the metrics ports that accept any client
+	if !c.MetricsTLS.Require {
+		openListeners = append(openListeners, api.ParseList(c.MetricsTLS.Listen)...)
 	}
 	listener := r.values[metricsListenerKey]
 	listenerHost, _, _ := net.SplitHostPort(listener) // a port alone has no host
-	if !c.MetricsTLS.Require && listener != "none" && isAnyHost(listenerHost) && isAnyHost(r.values["prometheus.tcp.ip"]) && isAnyHost(r.values["prometheus.ssl.ip"]) {
+	namesHost := !isAnyHost(listenerHost) || !isAnyHost(r.values["prometheus.tcp.ip"]) || !isAnyHost(r.values["prometheus.ssl.ip"])
+	if !c.MetricsTLS.Require && listener != "none" && !namesHost && !r.hasKeyWithPrefix("prometheus.listeners.") {
 		return false
 	}
 	for _, management := range api.ParseList(c.HTTPListen + "," + c.HTTPTLS.Listen) {

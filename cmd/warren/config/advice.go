@@ -10,7 +10,7 @@ import (
 // warnIgnoredNodeName warns if RABBITMQ_NODE_NAME, a variable of Bitnami's image, differs from the node's name.
 // The variable has no effect.
 func (r *configReader) warnIgnoredNodeName() {
-	if name := r.getenv("RABBITMQ_NODE_NAME"); name != "" && name != r.cfg.Name {
+	if name := r.imageVariable("RABBITMQ_NODE_NAME"); name != "" && name != r.cfg.Name {
 		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("RABBITMQ_NODE_NAME has no effect: the node is named %s; set WARREN_NAME to change that", r.cfg.Name))
 	}
 }

@@ -20,13 +20,22 @@ var nonBitnamiVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT
 // isBitnamiSetup reports whether the node's variables and volume were written for Bitnami's image.
 func (r *configReader) isBitnamiSetup() bool {
 	isSet := func(name string) bool { return r.getenv(name) != "" }
-	hasDataIn := func(dir string) bool { return strings.HasPrefix(filepath.ToSlash(r.cfg.DataDir)+"/", dir+"/") }
 	switch {
-	case slices.ContainsFunc(bitnamiOnlyVariables, isSet), hasDataIn("/bitnami"), hasDataIn("/opt/bitnami"):
+	case r.hasBitnamiMarks():
 		return true
-	case slices.ContainsFunc(nonBitnamiVariables, isSet), hasDataIn("/var/lib/rabbitmq"):
+	case slices.ContainsFunc(nonBitnamiVariables, isSet), r.hasDataIn("/var/lib/rabbitmq"):
 		return false
 	}
 	// A user name and its password are the smallest set-up for that image. Ignoring them would leave it open to guest.
-	return isSet("RABBITMQ_USERNAME")
+	return r.imageVariable("RABBITMQ_USERNAME") != ""
+}
+
+// hasBitnamiMarks reports whether the node has a variable or a volume that no other set-up would have.
+func (r *configReader) hasBitnamiMarks() bool {
+	isSet := func(name string) bool { return r.imageVariable(name) != "" }
+	return slices.ContainsFunc(bitnamiOnlyVariables, isSet) || r.hasDataIn("/bitnami") || r.hasDataIn("/opt/bitnami")
+}
+
+func (r *configReader) hasDataIn(dir string) bool {
+	return strings.HasPrefix(filepath.ToSlash(r.cfg.DataDir)+"/", dir+"/")
 }

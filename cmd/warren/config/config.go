@@ -72,13 +72,15 @@ func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (s
 	if path == "" {
 		path = getenv("WARREN_CONFIG")
 	}
-	getenv, cfg.Unused, err = extendEnv(path, getenv)
+	env, err := extendEnv(path, getenv)
 	if err != nil {
 		return cfg, err
 	}
+	getenv, cfg.Unused = env.getenv, env.unused
 	r := newConfigReader(&cfg, getenv)
 	r.flags, r.withoutMQTT = flags, withoutMQTT
-	if err := r.readConfig(path); err != nil {
+	err = r.readConfig(path)
+	if err := cmp.Or(env.valueFileError(r.usedVariables), err); err != nil {
 		return cfg, err
 	}
 	if err := r.applyLegacyListener(); err != nil {
@@ -87,6 +89,7 @@ func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (s
 	if err := r.applyImageVariables(); err != nil {
 		return cfg, err
 	}
+	r.applyHTTPListeners()
 	if err := r.applyEnv(); err != nil {
 		return cfg, err
 	}

@@ -58,9 +58,9 @@ default_users.qa_user.configure = ^$
 
 func TestInvalidDefaultValues(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
-		{"default_user_tags.administrator = yes", `"yes" must be true or false`},
+		{"default_user_tags.administrator = maybe", `"maybe" must be true or false`},
 		{"default_limits.vhosts.1.max_queues = -1", "must be a positive integer"},
-		{"default_policies.operator.p.expires = soon", `"soon" must be a duration, such as 1h30m`},
+		{"default_policies.operator.p.expires = soon", `"soon" must be an integer of milliseconds, or a duration`},
 		{"default_policies.operator.p.max_length_bytes = 1XB", "must be a size"},
 		{"default_users.bob.pasword = x", `unknown key "default_users.bob.pasword"`},
 		{"default_users.bob = x", "unknown key"},

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/spf13/pflag"
 
+	"warren/internal/typed"
 	"warren/internal/typo"
 	"warren/node/settings"
 )
@@ -20,12 +22,13 @@ const configFileBytesMax = 1 << 20
 
 // configReader reads configuration files, one after the other, into a Config.
 type configReader struct {
-	cfg       *settings.Config
-	table     *settings.Reader // writes to cfg
-	getenv    func(string) string
-	flags     *pflag.FlagSet
-	values    map[string]string // the last value of each key
-	rawValues map[string]string // like values, but filled when a file is parsed
+	cfg           *settings.Config
+	table         *settings.Reader // writes to cfg
+	getenv        func(string) string
+	flags         *pflag.FlagSet
+	values        map[string]string // the last value of each key
+	rawValues     map[string]string // like values, but filled when a file is parsed
+	usedVariables map[string]bool   // those that a file refers to as $(NAME)
 
 	withoutMQTT    bool               // see load
 	tlsVersions    []string           // the default TLS versions of Erlang's ssl application
@@ -36,7 +39,7 @@ type configReader struct {
 func newConfigReader(cfg *settings.Config, getenv func(string) string) *configReader {
 	return &configReader{
 		cfg: cfg, table: settings.NewReader(cfg), getenv: getenv, flags: &pflag.FlagSet{},
-		values: map[string]string{}, rawValues: map[string]string{}, protocolErrors: map[string][]error{},
+		values: map[string]string{}, rawValues: map[string]string{}, usedVariables: map[string]bool{}, protocolErrors: map[string][]error{},
 	}
 }
 
@@ -64,6 +67,18 @@ func (r *configReader) applyKey(key, value string) error {
 	}
 	return nil
 }
+
+// spellBool returns true or false for any spelling of a Boolean, and any other value as it is.
+func spellBool(value string) string {
+	on, err := typed.Bool(value)
+	if err != nil {
+		return value
+	}
+	return strconv.FormatBool(on)
+}
+
+// isOn reports whether the files set a key to true.
+func (r *configReader) isOn(key string) bool { return spellBool(r.values[key]) == "true" }
 
 // strictPrefixPattern matches the key prefixes under which an unknown key is an error. The error suggests a
 // known key with the same prefix.

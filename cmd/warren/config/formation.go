@@ -5,10 +5,10 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"warren/internal/textfile"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/node/settings"
 )
@@ -24,7 +24,8 @@ type formation struct {
 }
 
 func (r *configReader) readFormation() *formation {
-	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
+	hint, _ := typed.Integer(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
+	size := int(hint)
 	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
 	return &formation{
 		backend:     backend,

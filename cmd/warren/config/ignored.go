@@ -9,7 +9,7 @@ import (
 	"warren/node/settings"
 )
 
-// ignoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
+// ignoredKeys are the keys of RabbitMQ's configuration files (4.4) that have no effect, because the feature
 // is absent or works differently. * matches one part of a key, and a trailing ** matches the rest.
 //
 // No key here restricts access: such a key is either supported or listed in restrictions. A wildcard is
@@ -27,7 +27,9 @@ definitions.hashing.algorithm definitions.tls.**
 metadata_store.khepri.**
 default_worker_pool_size
 default_policies.operator.**
-ranch_connection_max consumer_disconnected_timeout
+ranch_connection_max consumer_disconnected_timeout consumer_timeout_response
+sole_connection.default_timeout sole_connection.leader_wait_retry_timeout sole_connection.tick_interval
+policies.max_definition_size policies.max_name_length runtime_parameters.global.max_name_length runtime_parameters.global.max_value_size
 max_message_size.** exchange_max
 vm_memory_high_watermark_paging_ratio memory_monitor_interval vm_memory_calculation_strategy
 cluster_partition_handling cluster_partition_handling.** delegate_count
@@ -45,14 +47,16 @@ deprecated_features.permit.* net_ticktime distribution.listener.port_range.min d
 raft.segment_max_entries raft.wal_max_size_bytes raft.wal_max_entries raft.wal_hibernate_after raft.wal_max_batch_size
 raft.snapshot_chunk_size raft.data_dir raft.adaptive_failure_detector.*
 classic_queue.** quorum_queue.** runtime_parameters.limits.* message_interceptors.** amqp1_0.** amqp_client.**
-amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* event_exchange.protocol
+amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* event_exchange.protocol event_exchange.runtime_parameters.include_value
 web_stomp_examples.** web_mqtt_examples.**
 mqtt.num_acceptors.ssl mqtt.num_acceptors.tcp mqtt.login_timeout mqtt.tcp_listen_options mqtt.durable_queue_type mqtt.mailbox_soft_limit
 mqtt.retained_message_store mqtt.retained_message_store.max_messages mqtt.retained_message_store.max_size_bytes
 mqtt.retained_message_store_dets_sync_interval mqtt.message_interceptors.**
+mqtt.max_topic_filters_per_packet mqtt.max_user_properties_per_packet
 web_mqtt.num_acceptors.ssl web_mqtt.num_acceptors.tcp web_mqtt.tcp.backlog web_mqtt.hsts.policy
 web_mqtt.cowboy_opts.* web_mqtt.ws_opts.* web_mqtt.use_file_handle_cache
 stomp.num_acceptors.ssl stomp.num_acceptors.tcp stomp.login_timeout stomp.max_frame_size_unauthenticated stomp.tcp_listen_options
+stomp.max_prefetch_count
 stream.num_acceptors.ssl stream.num_acceptors.tcp stream.initial_credits stream.credits_required_for_unblocking stream.ssl_cert_login
 stream.data_dir stream.read_ahead stream.read_ahead_limit stream.replication.** stream.tcp_listen_options
 web_stomp.num_acceptors.ssl web_stomp.num_acceptors.tcp web_stomp.tcp.backlog web_stomp.hsts.policy
@@ -63,13 +67,14 @@ http_dispatch.access_log_dir management_agent.disable_metrics_collector manageme
 management.http_log_dir management.delegate_count management.db_cache_multiplier
 management.cors.** management.disable_metrics_collector
 management.disable_stats management.enable_queue_totals management.rates_mode management.sample_retention_policies.*.*
-management.credential_encryption_secret
+management.credential_encryption_secret management.polling_consumer.max_messages management.polling_consumer.max_payload_bytes
 management.tcp.shutdown_timeout
 management.listener.ssl_opts management.listener.server.*
 management.oauth_response_type management.oauth_metadata_url management.oauth_initiated_logon_type management.oauth_resource_servers.*.**
 management.enable_uaa management.uaa_client_id management.uaa_client_secret management.uaa_location
 prometheus.filter_aggregated_queue_metrics_pattern
 prometheus.tcp.shutdown_timeout
+auth_http.max_get_query_size auth_http.pool_size
 auth_cache.cache_module auth_http.authorization_failure_disclosure auth_http.ssl_options auth_ldap.log auth_ldap.ssl_options
 auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_peer_cert
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
@@ -94,6 +99,14 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 	return []struct{ keys, values, text string }{ // empty values matches everything except false, none and infinity
 		{"log.syslog log.journald", "true", "the log is not sent to syslog or journald; forward the console output with the service manager"},
 		{"event_exchange.protocol", "amqp_1_0", "events have the format of AMQP 0-9-1"},
+		{"event_exchange.runtime_parameters.include_value", "true", "events have the values only of limits and operator policies, because others may contain credentials"},
+		{"consumer_timeout_response", "close_channel", "a consumer timeout requeues the overdue message, and closes no channel"},
+		{"quorum_queue.member_placement_tag", "", "replicas are spread over the zones that node.zone names"},
+		{"listeners.startup_delay", "", "the client ports open when the node has joined its cluster"},
+		{"policies.* runtime_parameters.global.*", "", "the sizes of names and values have fixed limits"},
+		{"management.polling_consumer.*", "", "the messages that one HTTP request can fetch have fixed limits"},
+		{"mqtt.max_topic_filters_per_packet mqtt.max_user_properties_per_packet", "", "mqtt.max_packet_size_authenticated limits the size of packets"},
+		{"stomp.max_prefetch_count", "", "a subscription's prefetch-count can be up to 65535"},
 		{"log.exchange", "true", "the log is not published to amq.rabbitmq.log"},
 		{"log.connection.file log.channel.file log.queue.file", "", "these records stay in the main log"},
 		{"log.*.formatter.json.* log.*.formatter.plaintext.* log.*.formatter.time_format log.*.formatter.level_format", "", "log fields keep their default names and formats"},
@@ -125,6 +138,7 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 
 // warnIgnoredKey adds advice for an ignored key if its value would have had a visible effect.
 func warnIgnoredKey(c *settings.Config, key, value string) {
+	value = spellBool(value)
 	for _, row := range ignoredKeyWarnings() {
 		isNoticeable := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
 		if advice := key + " has no effect: " + row.text; isNoticeable && matchesAnyPattern(strings.Fields(row.keys), key) && !slices.Contains(c.Advice, advice) {
@@ -134,7 +148,7 @@ func warnIgnoredKey(c *settings.Config, key, value string) {
 }
 
 // lenientPrefixes are the key prefixes under which unknown keys are tolerated. Files that earlier Warren
-// releases accepted have keys under these prefixes that RabbitMQ 4.3 does not know.
+// releases accepted have keys under these prefixes that RabbitMQ 4.4 does not know.
 var lenientPrefixes = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
 // typoTolerantKeys matches the keys under lenientPrefixes whose misspellings earlier releases accepted,
@@ -155,7 +169,7 @@ func (r *configReader) isToleratedKey(key, value string) bool {
 				known = append(known, rest)
 			}
 		}
-		turnsOff := strings.Contains(name, "enable") && value != "true"
+		turnsOff := strings.Contains(name, "enable") && spellBool(value) != "true"
 		return !turnsOff && !typo.MayRestrict(name, known)
 	}
 	return false

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/management/api"
+	"warren/internal/typed"
 	"warren/node/preload"
 	"warren/node/settings"
 )
@@ -18,16 +18,24 @@ import (
 // This file reads the environment variables of Bitnami's container image, some of which RabbitMQ's own image
 // also had before 3.9. As in those images, they apply only to keys that the configuration files do not set.
 
+// imageVariable returns the value of a variable of an image. One that a configuration file uses is the file's: the set-up
+// may be for another image, in which its name means nothing.
+func (r *configReader) imageVariable(name string) string {
+	isUsed := r.usedVariables[name] || r.usedVariables[name+"_FILE"]
+	if isUsed && !isCommonVariable(name) {
+		return ""
+	}
+	return r.getenv(name)
+}
+
 // boolVariable reads a variable that is yes or no. An unset one is false.
 func (r *configReader) boolVariable(name string) (bool, error) {
-	switch v := r.getenv(name); strings.ToLower(v) {
-	case "yes", "true", "1":
-		return true, nil
-	case "no", "false", "0", "":
-		return false, nil
-	default:
+	v := r.imageVariable(name)
+	on, err := typed.Bool(cmp.Or(v, "no"))
+	if err != nil {
 		return false, fmt.Errorf("environment variable %s: %q must be yes or no", name, v)
 	}
+	return on, nil
 }
 
 // hasKeyWithPrefix reports whether a file sets a key with one of the prefixes.
@@ -63,7 +71,7 @@ func (r *configReader) applyImageVariables() error {
 		all = append(all, entries...)
 	}
 	for _, name := range []string{"RABBITMQ_VHOSTS", "RABBITMQ_CLUSTER_NODE_NAME"} {
-		if r.getenv(name) != "" {
+		if r.imageVariable(name) != "" {
 			r.cfg.Ignore(name)
 		}
 	}
@@ -86,7 +94,7 @@ func (r *configReader) imageNumericEntries() (all []entry) {
 	isPort := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
 	isFraction := func(v string) bool { n, err := settings.ParseFloat(v); return err == nil && n <= 1 }
 	isNumber := func(v string) bool { _, err := settings.ParseFloat(v); return err == nil }
-	isSize := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !isFraction(v) }
+	isSize := func(v string) bool { n, err := typed.Bytes.Parse(v); return err == nil && n >= 0 && !isFraction(v) }
 	applied := map[string]bool{}
 	for _, v := range []struct {
 		name, key, overridingPrefixes string
@@ -100,12 +108,12 @@ func (r *configReader) imageNumericEntries() (all []entry) {
 		{"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "disk_free_limit.absolute", "disk_free_limit.", isSize},
 		{"RABBITMQ_DISK_FREE_RELATIVE_LIMIT", "disk_free_limit.relative", "disk_free_limit.", isNumber},
 	} {
-		value := r.getenv(v.name)
+		value := r.imageVariable(v.name)
 		if value == "" || applied[v.name] {
 			continue
 		}
 		// Do not open a plaintext port in addition to a TLS port.
-		hasTLSPort := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
+		hasTLSPort := v.key == "management.tcp.port" && r.imageVariable("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.imageVariable("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
 		if applied[v.name] = v.valid(value) && !hasTLSPort && !r.hasKeyWithPrefix(strings.Fields(v.overridingPrefixes)...); applied[v.name] {
 			all = append(all, entry{v.key, value, v.name})
 		}
@@ -125,8 +133,8 @@ func (r *configReader) imageDefinitionsEntries() ([]entry, error) {
 	case err != nil || r.cfg.LoadDefinitions != "":
 		return nil, err
 	case enabled:
-		return []entry{{"load_definitions", cmp.Or(r.getenv(name), "/app/load_definition.json"), name}}, nil
-	case r.getenv(name) != "":
+		return []entry{{"load_definitions", cmp.Or(r.imageVariable(name), "/app/load_definition.json"), name}}, nil
+	case r.imageVariable(name) != "":
 		r.cfg.Advice = append(r.cfg.Advice, name+" has no effect without RABBITMQ_LOAD_DEFINITIONS=yes")
 	}
 	return nil, nil
@@ -137,17 +145,17 @@ func (r *configReader) imageListenerEntries() ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if amqp != nil && !r.hasKeyWithPrefix("listeners.ssl") && r.getenv("RABBITMQ_SSL_CERTFILE")+r.getenv("RABBITMQ_SSL_CERT_FILE") != "" {
+	if amqp != nil && !r.hasKeyWithPrefix("listeners.ssl") && r.imageVariable("RABBITMQ_SSL_CERTFILE")+r.imageVariable("RABBITMQ_SSL_CERT_FILE") != "" {
 		const name = "RABBITMQ_NODE_SSL_PORT_NUMBER"
-		amqp = append(amqp, entry{"listeners.ssl.default", cmp.Or(r.getenv(name), "5671"), name})
+		amqp = append(amqp, entry{"listeners.ssl.default", cmp.Or(r.imageVariable(name), "5671"), name})
 	}
 	http, err := r.imageTLSEntries("RABBITMQ_MANAGEMENT_SSL_", "management.ssl.")
 	const ip, port = "RABBITMQ_MANAGEMENT_BIND_IP", "RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"
 	if http != nil || r.cfg.HTTPTLS.Listen != "" {
-		http = append(http, entry{"management.ssl.port", r.getenv(port), port}, entry{"management.ssl.ip", r.getenv(ip), ip})
+		http = append(http, entry{"management.ssl.port", r.imageVariable(port), port}, entry{"management.ssl.ip", r.imageVariable(ip), ip})
 	}
 	if r.cfg.HTTPListen != "" && (http == nil || r.cfg.HTTPListen != listenUnset) {
-		http = append(http, entry{"management.tcp.ip", r.getenv(ip), ip})
+		http = append(http, entry{"management.tcp.ip", r.imageVariable(ip), ip})
 	}
 	return append(amqp, http...), err
 }
@@ -159,9 +167,9 @@ func (r *configReader) imageTLSEntries(variablePrefix, keyPrefix string) (all []
 	configured := r.hasKeyWithPrefix(keyPrefix)
 	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
 		name := variablePrefix + strings.ToUpper(option)
-		value := r.getenv(name)
+		value := r.imageVariable(name)
 		if stem, isFile := strings.CutSuffix(name, "FILE"); isFile {
-			value = cmp.Or(value, r.getenv(stem+"_FILE"))
+			value = cmp.Or(value, r.imageVariable(stem+"_FILE"))
 			configured = configured || value != ""
 		}
 		if option == "fail_if_no_peer_cert" && value != "" {
@@ -195,13 +203,13 @@ func (r *configReader) imageLDAPEntries() ([]entry, error) {
 	secure, err := r.boolVariable("RABBITMQ_LDAP_TLS")
 	all := []entry{
 		{"auth_backends.1", settings.AuthLDAP, name}, {"auth_backends.2", settings.AuthInternal, name},
-		{"auth_ldap.port", r.getenv("RABBITMQ_LDAP_SERVERS_PORT"), "RABBITMQ_LDAP_SERVERS_PORT"},
-		{"auth_ldap.user_dn_pattern", r.getenv("RABBITMQ_LDAP_USER_DN_PATTERN"), "RABBITMQ_LDAP_USER_DN_PATTERN"},
+		{"auth_ldap.port", r.imageVariable("RABBITMQ_LDAP_SERVERS_PORT"), "RABBITMQ_LDAP_SERVERS_PORT"},
+		{"auth_ldap.user_dn_pattern", r.imageVariable("RABBITMQ_LDAP_USER_DN_PATTERN"), "RABBITMQ_LDAP_USER_DN_PATTERN"},
 	}
 	if secure {
 		all = append(all, entry{"auth_ldap.use_ssl", "true", "RABBITMQ_LDAP_TLS"})
 	}
-	for i, server := range strings.FieldsFunc(r.getenv("RABBITMQ_LDAP_SERVERS"), func(c rune) bool { return strings.ContainsRune(",; ", c) }) {
+	for i, server := range strings.FieldsFunc(r.imageVariable("RABBITMQ_LDAP_SERVERS"), func(c rune) bool { return strings.ContainsRune(",; ", c) }) {
 		all = append(all, entry{"auth_ldap.servers." + strconv.Itoa(i+1), server, "RABBITMQ_LDAP_SERVERS"})
 	}
 	return all, err
@@ -213,23 +221,31 @@ func (r *configReader) imageLDAPEntries() ([]entry, error) {
 func (r *configReader) applyImageUser(defaults *settings.Config) error {
 	const remoteAccessVariable = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
-	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
 	hasUserName := r.values["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
 	hasPassword := c.DefaultPass != defaults.DefaultPass
 	// A configured user without a password would otherwise get the well-known one.
 	needsPassword := c.DefaultUser != defaults.DefaultUser && !hasPassword
+
+	// A file may pass these credentials on, as to stomp.default_pass. They must not leave a well-known password in their place.
+	variable := r.imageVariable
+	hasCredentials := r.getenv("RABBITMQ_USERNAME") != "" || r.getenv("RABBITMQ_PASSWORD") != ""
+	if needsPassword || hasCredentials && r.hasBitnamiMarks() {
+		variable = r.getenv
+	}
+
+	user, password := variable("RABBITMQ_USERNAME"), variable("RABBITMQ_PASSWORD")
 	if user+password != "" && !needsPassword && !r.isBitnamiSetup() {
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME, RABBITMQ_PASSWORD and RABBITMQ_VHOST are ignored because this is no set-up for Bitnami's image: "+
 			"the default user is "+c.DefaultUser+"; RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS choose another")
 		return nil
 	}
 	if c.DefaultVHost == defaults.DefaultVHost {
-		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
+		c.DefaultVHost = cmp.Or(variable("RABBITMQ_VHOST"), c.DefaultVHost)
 	}
 	switch {
 	case user != "" && c.DefaultUser != user && c.DefaultUser != defaults.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD are ignored because the default user is set to "+c.DefaultUser)
-		if allowed, err := r.boolVariable(remoteAccessVariable); allowed || err != nil || r.getenv(remoteAccessVariable) == "" {
+		if allowed, err := r.boolVariable(remoteAccessVariable); allowed || err != nil || r.imageVariable(remoteAccessVariable) == "" {
 			return err // the variable may restrict the configured user to loopback, but never lifts a restriction
 		}
 		return c.SetLoopbackUser(c.DefaultUser, "true")
@@ -260,7 +276,7 @@ func (r *configReader) applyImageUser(defaults *settings.Config) error {
 	}
 	allowed, err := r.boolVariable(remoteAccessVariable)
 	configured := r.values["loopback_users."+c.DefaultUser]+r.values["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
-	if err != nil || r.getenv(remoteAccessVariable) == "" || allowed && configured {
+	if err != nil || r.imageVariable(remoteAccessVariable) == "" || allowed && configured {
 		return err
 	}
 	return c.SetLoopbackUser(c.DefaultUser, strconv.FormatBool(!allowed))

@@ -82,7 +82,7 @@ func TestFileErrorsIncludeLocation(t *testing.T) {
 		{strings.Repeat("x", 100000) + " = 1", "f:1: unknown key"},
 		{"\n\nheartbeat 60", `f:3: "heartbeat 60" is not of the form key = value`},
 		{"= 60", "not of the form"},
-		{"heartbeat = many", `f:1: heartbeat: "many" must be a non-negative integer`},
+		{"heartbeat = many", `f:1: heartbeat: "many" must be an integer of seconds, or a duration`},
 		{"log.console.level = loud", `"loud" must be debug`},
 		{"default_user_tags.monitoring = perhaps", "must be true or false"},
 		{"loopback_users. = true", "unknown key"},

@@ -80,7 +80,7 @@ func pluginsPath(found, mainPath string) string {
 func (r *configReader) readPlugins(s *sources) (list pluginList, err error) {
 	path := s.pluginsFile
 	hasFile := exists(path) && !isDir(path)
-	list.names, list.origin = plugins.FromEnvironment(r.getenv, hasFile)
+	list.names, list.origin = plugins.FromEnvironment(r.imageVariable, hasFile)
 	r.cfg.Plugins.File, r.cfg.Plugins.Variable = pluginsPath(path, s.mainPath), list.origin
 	if list.origin == "" && hasFile {
 		text, err := readFile(path)
@@ -149,7 +149,7 @@ func (r *configReader) readDottedFiles(paths []string) (defaults, all []entry, e
 			return nil, nil, err
 		}
 		for _, e := range entries {
-			if filepath.Base(path) == imageDefaults && e.key == "loopback_users.guest" && e.value == "false" {
+			if filepath.Base(path) == imageDefaults && e.key == "loopback_users.guest" && spellBool(e.value) == "false" {
 				defaults = append(defaults, e)
 			} else {
 				all = append(all, e)

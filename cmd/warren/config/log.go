@@ -16,7 +16,7 @@ import (
 func (r *configReader) finalizeLog() {
 	c := r.cfg
 	r.resolveLogFile()
-	if c.NoConsoleLog && c.LogFile == "" && (r.values["log.syslog"] == "true" || r.values["log.journald"] == "true") {
+	if c.NoConsoleLog && c.LogFile == "" && (r.isOn("log.syslog") || r.isOn("log.journald")) {
 		c.NoConsoleLog = false // otherwise there would be no log at all
 	}
 	// If no console level is set, a category may be more verbose than the default level.
@@ -37,7 +37,7 @@ func (r *configReader) resolveLogFile() {
 	if dir == "" && c.LogFile == filepath.Base(c.LogFile) {
 		dir = r.getenv("WARREN_LOG_DIR")
 	}
-	consoleOnly := r.values["log.file"] != "" || r.getenv("RABBITMQ_LOGS") == "-" || r.values["log.console"] == "true" && !r.hasKeyWithPrefix("log.file.")
+	consoleOnly := r.values["log.file"] != "" || r.getenv("RABBITMQ_LOGS") == "-" || r.isOn("log.console") && !r.hasKeyWithPrefix("log.file.")
 	if dir == "" || filepath.IsAbs(c.LogFile) || c.LogFile == "" && consoleOnly {
 		return
 	}

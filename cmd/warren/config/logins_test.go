@@ -110,7 +110,7 @@ func TestInvalidAuthBackendSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		"auth_http.user_pth = http://h":                         `the nearest known one is "auth_http.user_path"`,
 		"auth_http.http_method = put":                           `"put" must be get or post`,
-		"auth_http.request_timeout = soon":                      `"soon" must be a positive integer`,
+		"auth_http.request_timeout = soon":                      `"soon" must be an integer of milliseconds`,
 		"auth_http.ssl_options.cacertfil = x":                   `the nearest known one is "auth_http.ssl_options.cacertfile"`,
 		"auth_ldap.servers = h":                                 "add a server with auth_ldap.servers.1",
 		"auth_backends.1 = ldap":                                "auth_ldap.servers.1: must name a host",

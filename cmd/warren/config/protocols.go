@@ -93,8 +93,8 @@ func (r *configReader) describeProtocol(p *protocol, all []entry, unlisted bool)
 // is invalid, the result has as much as could be read.
 func PluginList(getenv func(string) string) api.PluginList {
 	cfg, path := settings.Default(), getenv("WARREN_CONFIG")
-	if extended, _, err := extendEnv(path, getenv); err == nil {
-		getenv = extended
+	if env, err := extendEnv(path, getenv); err == nil {
+		getenv = env.getenv
 	}
 	if r := newConfigReader(&cfg, getenv); r.readConfig(path) != nil { // the node reports the errors when it starts
 		s, _ := findSources(path, getenv)

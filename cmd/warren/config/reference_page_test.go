@@ -246,7 +246,7 @@ func (p *markdownPage) writeRefusedSettings() {
 
 func (p *markdownPage) writeIgnoredKeys() {
 	p.writeParagraph("## Ignored keys")
-	p.writeParagraph("These keys of RabbitMQ 4.3 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
+	p.writeParagraph("These keys of RabbitMQ 4.4 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
 		"`*` stands for one part of a key, and `**` for all remaining parts. The keys in the tables above are not ignored, even if they match a pattern.")
 	groups := map[string][]string{}
 	for _, key := range documentedIgnoredKeys() {

@@ -37,10 +37,6 @@ func restrictions() []restriction {
 			"", "HTTP logins use auth_backends, like AMQP logins: remove this key, and give a management tag only to the users who may use HTTP",
 		},
 		{
-			`auth_oauth2.discovery.verify_issuer auth_oauth2.oauth_providers.*.discovery.verify_issuer`,
-			"false", "the issuer in the discovery document is not checked: remove this key, and set auth_oauth2.verify_issuer = true to check the issuer of each token",
-		},
-		{
 			`queue_types.classic.enabled queue_types.quorum.enabled exchange_types.local_random.enabled`,
 			"true", "these queue and exchange types cannot be disabled: remove this key, and restrict declarations with the configure permission",
 		},
@@ -48,11 +44,9 @@ func restrictions() []restriction {
 			`prevent_startup_if_node_was_reset`,
 			"false", "remove this key; to stop an empty node from bootstrapping a new cluster, set cluster.join and cluster.bootstrap_expect = 0",
 		},
-		// Warren satisfies both values of these keys: it has no API reference page, it rejects a token
-		// without exp, and it connects to a provider on another host only by HTTPS.
+		// Warren satisfies both values of these keys: it has no API reference page, and it rejects a token without exp.
 		{
-			`management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
-			auth_oauth2.discovery.verify_https_endpoints auth_oauth2.oauth_providers.*.discovery.verify_https_endpoints`,
+			`management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp`,
 			"true false", "the value must be true or false",
 		},
 	}
@@ -67,7 +61,7 @@ func checkRestriction(key, value string) (known bool, err error) {
 		if !matchesAnyPattern(strings.Fields(r.keys), key) {
 			continue
 		}
-		if slices.Contains(strings.Fields(r.allowed), value) {
+		if slices.Contains(strings.Fields(r.allowed), spellBool(value)) {
 			return true, nil
 		}
 		return true, fmt.Errorf("%w; %s", errUnsupported, r.advice)

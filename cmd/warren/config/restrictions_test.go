@@ -52,7 +52,7 @@ func classifyKey(key string) string {
 	if strings.HasPrefix(key, legacyPrefix+"ssl_opts.") {
 		r.values[legacyPrefix+"ssl"] = "true"
 	}
-	err := r.applyKey(key, "1")
+	err := r.applyKey(key, "2")
 	if err == nil {
 		err = r.applyLegacyListener()
 	}
@@ -106,7 +106,7 @@ func TestUnsupportedRestrictionRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"management.disable_basic_atuh = true":                  `the nearest known one is "management.disable_basic_auth"`,
 		"prometheus.authentication.enabled = yes please":        "must be true or false",
-		"management.login_session_timeout = 1h":                 "integer",
+		"management.login_session_timeout = soon":               "integer",
 		"tcp_listen_options.ip = 127.0.0.1":                     "unknown key",
 		"distribution.listener.interface = eth0":                "not an IP address",
 		"trust_store.directory = /allowed":                      "ssl_options.cacertfile",

@@ -141,6 +141,7 @@ func (r *configReader) expandReferences(key, value string, depth int) (out strin
 			other, err = r.expandReferences(name, other, depth-1)
 			return other
 		}
+		r.usedVariables[name] = true
 		v := r.getenv(name)
 		if v == "" {
 			err = cmp.Or(err, fmt.Errorf("the environment variable %s is not set", name))

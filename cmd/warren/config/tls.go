@@ -18,7 +18,7 @@ func applyTLSDefaults(c, defaults *settings.Config) {
 		if c.HTTPTLS.Listen != "" {
 			c.HTTPListen = "127.0.0.1" + defaults.HTTPListen
 		}
-		if strings.HasSuffix(c.HTTPTLS.Listen, defaults.HTTPListen) { // TLS uses the default plaintext port
+		if strings.Contains(c.HTTPTLS.Listen+",", defaults.HTTPListen+",") { // TLS uses the default plaintext port
 			c.HTTPListen = "127.0.0.1:0"
 		}
 	}

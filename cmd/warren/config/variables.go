@@ -21,35 +21,66 @@ var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS 
 var envFileVariables = strings.Fields(`NODE_IP_ADDRESS NODE_PORT CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE ENABLED_PLUGINS ENABLED_PLUGINS_FILE
 	SERVER_ERL_ARGS SERVER_ADDITIONAL_ERL_ARGS SERVER_START_ARGS DEFAULT_USER DEFAULT_PASS DEFAULT_VHOST`)
 
-// extendEnv returns a getenv function that also sees the variables from rabbitmq-env.conf and from NAME_FILE
-// files. It also returns the variables in rabbitmq-env.conf that have no effect.
-func extendEnv(path string, getenv func(string) string) (extendedGetenv func(string) string, unused []string, err error) {
+// environment has the variables of the process, of rabbitmq-env.conf and of the files that NAME_FILE names.
+type environment struct {
+	getenv func(string) string
+	unused []string // the variables in rabbitmq-env.conf that have no effect
+	// fileErrors says, by NAME, why its file holds no value. That is an error unless a configuration file gives NAME_FILE
+	// a meaning of its own.
+	fileErrors map[string]error
+}
+
+func extendEnv(path string, getenv func(string) string) (env environment, err error) {
 	added := map[string]string{}
 	file, err := findUniqueFile("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
 	if err != nil {
-		return nil, nil, err
+		return env, err
 	}
 	if file != "" {
-		if unused, err = readEnvFile(file, getenv, added); err != nil {
-			return nil, nil, err
+		if env.unused, err = readEnvFile(file, getenv, added); err != nil {
+			return env, err
 		}
 	}
+
+	env.fileErrors = map[string]error{}
 	for _, name := range fileVariables {
-		file := getenv(name + "_FILE")
-		if file == "" {
-			continue
-		}
-		text, err := readFile(file)
-		if added[name] = strings.TrimRight(text, "\n"); err == nil && strings.TrimSpace(text) == "" {
-			err = fmt.Errorf("%s is empty", file)
-		} else if strings.Contains(added[name], "\n") {
-			err = fmt.Errorf("%s has more than one line", file)
-		}
-		if err != nil {
-			return nil, nil, fmt.Errorf("environment variable %s_FILE: %w", name, err)
+		if file := getenv(name + "_FILE"); file != "" {
+			added[name], env.fileErrors[name] = readVariableFile(file)
 		}
 	}
-	return func(name string) string { return cmp.Or(added[name], getenv(name)) }, unused, nil
+
+	env.getenv = func(name string) string { return cmp.Or(added[name], getenv(name)) }
+	return env, nil
+}
+
+func readVariableFile(path string) (string, error) {
+	text, err := readFile(path)
+	value := strings.TrimRight(text, "\n")
+	switch {
+	case err != nil:
+		return "", err
+	case strings.TrimSpace(value) == "":
+		return "", fmt.Errorf("%s is empty", path)
+	case strings.Contains(value, "\n"):
+		return "", fmt.Errorf("%s has more than one line", path)
+	}
+	return value, nil
+}
+
+// valueFileError returns the first error of a NAME_FILE that is not left to the configuration files, which use the given variables.
+func (env environment) valueFileError(used map[string]bool) error {
+	for _, name := range fileVariables {
+		isLeftToFiles := used[name+"_FILE"] && !isCommonVariable(name)
+		if err := env.fileErrors[name]; err != nil && !isLeftToFiles {
+			return fmt.Errorf("environment variable %s_FILE: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// isCommonVariable reports whether Warren or RabbitMQ itself reads a variable, so that it has its meaning in every image.
+func isCommonVariable(name string) bool {
+	return strings.HasPrefix(name, "WARREN_") || slices.Contains(envFileVariables, strings.TrimPrefix(name, "RABBITMQ_"))
 }
 
 var (

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -24,6 +25,7 @@ import (
 	"warren/cmd/warren/ctl/compat"
 	"warren/cmd/warren/service"
 	"warren/internal/safetext"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
@@ -225,10 +227,11 @@ func (p *parser) validate(ctx context.Context, in io.Reader) (err error) {
 		return err
 	}
 	for _, o := range p.command.Options {
-		value := p.option(o.Name)
-		if _, err := strconv.ParseInt(value, 10, 64); o.Integer && value != "" && err != nil {
-			return p.usageError("Invalid options for this command:\n--%s : %s", o.Name, value)
+		if err := p.readInteger(o); err != nil {
+			return err
 		}
+
+		value := p.option(o.Name)
 		if valid := strings.Fields(o.OneOf); len(valid) > 0 && p.flags.Changed(o.Name) && !slices.Contains(valid, value) {
 			return p.usageError("--%s must be %s, not '%s'", o.Name, strings.Join(valid, " or "), value)
 		}
@@ -253,6 +256,29 @@ func (p *parser) validate(ctx context.Context, in io.Reader) (err error) {
 		return p.usageError("too many arguments.")
 	}
 	return p.checkColumns()
+}
+
+// readInteger replaces the text of an integer option by its digits.
+func (p *parser) readInteger(o command.Option) error {
+	text := p.option(o.Name)
+	if !o.Integer || text == "" {
+		return nil
+	}
+
+	n, err := o.Unit.Parse(text)
+	if err != nil {
+		return p.invalidOption(o.Name, err)
+	}
+	return p.flags.Set(o.Name, strconv.FormatInt(n, 10))
+}
+
+// invalidOption returns rabbitmqctl's error, and the cause if it has more to say than that text. cause may be nil.
+func (p *parser) invalidOption(name string, cause error) error {
+	text := fmt.Sprintf("Invalid options for this command:\n--%s : %s", name, p.option(name))
+	if typed.IsAmbiguous(cause) {
+		text += "\n" + cause.Error()
+	}
+	return p.usageError("%s", text)
 }
 
 // checkColumns validates the arguments of a list command, which name its columns.
@@ -282,9 +308,9 @@ func (p *parser) timeout() (time.Duration, error) {
 	case "infinity", "-1":
 		return 24 * time.Hour, nil
 	default:
-		n, err := strconv.ParseUint(value, 10, 31)
-		if err != nil || n == 0 {
-			return 0, p.usageError("Invalid options for this command:\n--timeout : %s", value)
+		n, err := typed.Seconds.Parse(value)
+		if err != nil || n <= 0 || n > math.MaxInt32 {
+			return 0, p.invalidOption("timeout", err)
 		}
 		return time.Duration(n) * time.Second, nil
 	}

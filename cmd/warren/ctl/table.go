@@ -11,6 +11,7 @@ import (
 
 	"warren/cmd/warren/ctl/compat"
 	"warren/cmd/warren/ctl/diagnostics"
+	"warren/cmd/warren/typedflag"
 	"warren/management/command"
 )
 
@@ -122,6 +123,7 @@ func allFlags() *pflag.FlagSet {
 			}
 		}
 	}
+	typedflag.Adapt(f)
 	return f
 }
 

@@ -16,6 +16,7 @@ import (
 	"warren/cmd/warren/pipe/jsonline"
 	"warren/internal/safetext"
 	"warren/internal/timetext"
+	"warren/internal/typed"
 	management "warren/management/client"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -208,6 +209,9 @@ func readOffset(text string, now time.Time) (mq.Table, error) {
 
 	// The broker reads these itself, and counts an age back from its own clock.
 	_, isAge := queuearg.ParseAge(text)
+	if _, err := typed.Duration(text); typed.IsAmbiguous(err) {
+		return nil, fmt.Errorf("--offset: %w", err)
+	}
 	if isAge || text == "first" || text == "last" || text == "next" {
 		return mq.Table{{Key: key, Value: text}}, nil
 	}

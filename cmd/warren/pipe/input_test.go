@@ -39,3 +39,11 @@ func TestInputLines(t *testing.T) {
 		}
 	}
 }
+
+func TestJSONInputAsWindowsSavesIt(t *testing.T) {
+	for _, text := range []string{"\ufeff{}\r\n\ufeff{}\r\n", "\xff\xfe{\x00}\x00\r\x00\n\x00{\x00}\x00"} {
+		if got := describeRecords(jsonObjects(strings.NewReader(text))); got != "1:{}|2:{}|" {
+			t.Errorf("%q is read as %q", text, got)
+		}
+	}
+}

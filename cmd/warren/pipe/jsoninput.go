@@ -9,6 +9,8 @@ import (
 	"io"
 	"iter"
 	"slices"
+
+	"warren/internal/textfile"
 )
 
 var errJSONArray = errors.New(`--json needs one object for each message, not an array: pass the input through "jq '.[]'"`)
@@ -17,7 +19,7 @@ var errJSONArray = errors.New(`--json needs one object for each message, not an 
 // line, so that an error can name it. A malformed one is yielded too, and its parser reports the error.
 func jsonObjects(in io.Reader) iter.Seq2[record, error] {
 	return func(yield func(record, error) bool) {
-		next, stop := iter.Pull2(inputLines(in))
+		next, stop := iter.Pull2(inputLines(textfile.NewReader(in)))
 		defer stop()
 
 		decoder := new(jsontext.Decoder)
@@ -78,6 +80,10 @@ func (o *objectLines) Read(b []byte) (int, error) {
 }
 
 func (o *objectLines) add(line record) error {
+	if o.count == 0 { // each of several joined files may begin with a byte order mark
+		line.text = bytes.TrimPrefix(line.text, []byte("\ufeff"))
+	}
+
 	trimmed := bytes.TrimSpace(line.text)
 	switch {
 	case len(trimmed) == 0:

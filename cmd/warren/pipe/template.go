@@ -47,7 +47,7 @@ func (t *template) addHeader(flag string) (err error) {
 	}
 	var value any = text
 	if isJSON {
-		if value, err = jsonline.ParseHeader(text); err != nil {
+		if value, err = jsonline.ParseHeader(name, text); err != nil {
 			return fmt.Errorf("--header %s: %w", name, err)
 		}
 	}

@@ -36,4 +36,5 @@ export const rows = [
 	["x-max-age", "string", true, "Maximum age of the messages of a stream, such as 7D (units: Y, M, D, h, m, s)", ""],
 	["x-stream-max-segment-size-bytes", "number", true, "Size of the segment files of a stream (default: 500000000)", ""],
 	["x-stream-filter-size-bytes", "number", true, "Size of the Bloom filters of a stream (default: 16)", ""],
+	["x-stream-initial-offset", "number", false, "Offset of the first message of a stream; only 0 is supported", "the stream has begun"],
 ];

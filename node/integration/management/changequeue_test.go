@@ -138,8 +138,8 @@ func TestChangeQueueRefusesWithTheReason(t *testing.T) {
 		for words, want := range map[string]string{
 			"--dry-run":                                 "give at least one of",
 			"--set x-max-length":                        "needs an argument and a value",
-			"--set x-message-ttl=60s":                   "must be an integer, not '60s'",
-			"--set x-single-active-consumer=yes":        "must be true or false",
+			"--set x-message-ttl=soon":                  "must be an integer of milliseconds, or a duration",
+			"--set x-single-active-consumer=maybe":      "must be true or false",
 			"--set x-max-length=-1":                     "x-max-length must be an integer of at least 0",
 			"--set message-ttl=5":                       "Did you mean 'x-message-ttl'?",
 			"--set x-max-length=1 --unset x-max-length": "more than once",
@@ -351,7 +351,7 @@ func TestChangeQueueOverHTTP(t *testing.T) {
 
 		for _, c := range [][2]string{
 			{"change", `{}`}, {"change", `{"set":[1]}`}, {"change", `{"set":{"x-max-length":null}}`}, {"change", `{"set":{"x-max-length":1},"dryrun":true}`},
-			{"change?permanent=yes", `{"set":{"x-max-length":1}}`}, {"finish-change", `{"dry_run":true}`},
+			{"change?permanent=maybe", `{"set":{"x-max-length":1}}`}, {"finish-change", `{"dry_run":true}`},
 			{"change?dry_run", `{"set":{"x-max-length":1}}`}, {"change?dry-run=true", `{"set":{"x-max-length":1}}`}, {"finish-change?dry_run=true", `{}`},
 		} {
 			if r := server.Do(t, http.MethodPost, path+c[0], c[1]); r.StatusCode != http.StatusBadRequest {

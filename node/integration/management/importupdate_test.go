@@ -185,8 +185,8 @@ func TestImportWithUpdateOverHTTP(t *testing.T) {
 
 		expectTexts(t, string(server.Must(t, http.MethodPost, "/api/warren/definitions/preview?update=true", file)), `"queue_changes":[`, `"removed":7`)
 		server.Must(t, http.MethodPost, "/api/definitions", file)
-		if r := server.Do(t, http.MethodPost, "/api/definitions?update=yes", file); r.StatusCode != http.StatusBadRequest {
-			t.Errorf("update=yes: %d %s", r.StatusCode, r.Body)
+		if r := server.Do(t, http.MethodPost, "/api/definitions?update=maybe", file); r.StatusCode != http.StatusBadRequest {
+			t.Errorf("update=maybe: %d %s", r.StatusCode, r.Body)
 		}
 		for _, path := range []string{"/api/definitions", "/api/definitions/%2F"} {
 			expectTexts(t, string(server.Do(t, http.MethodPost, path+"?update=true&dry_run=true", file).Body), "bad_request", "definitions/preview")

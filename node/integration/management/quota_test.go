@@ -69,7 +69,7 @@ func TestEachInterfaceSetsAQuota(t *testing.T) {
 		n.ExpectCtl("", "add_vhost", "tenant-1")
 		wantQuota(n, "default limits", "tenant-1", 7e9)
 
-		for _, value := range []string{`1.5`, `"10GB"`, `1e30`} {
+		for _, value := range []string{`1.5`, `"10XB"`, `1e30`} {
 			if _, err := n.RunCtl("set_vhost_limits", nil, `{"max-bytes":`+value+`}`); err == nil || !strings.Contains(err.Error(), "whole number of bytes") {
 				t.Errorf("a quota of %s: got %v, want a refusal", value, err)
 			}

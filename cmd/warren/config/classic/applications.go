@@ -83,7 +83,7 @@ func applications() map[string]application {
 		"rabbitmq_stomp": {
 			prefix: "stomp.", optional: true,
 			scalars: `default_vhost default_topic_exchange default_nack_requeue implicit_connect ssl_cert_login proxy_protocol hide_server_info
-				max_frame_size max_frame_size_unauthenticated login_timeout`,
+				max_frame_size max_frame_size_unauthenticated login_timeout max_connections max_prefetch_count`,
 			rules: map[string]rule{
 				"tcp_listeners": {"stomp.listeners.tcp", orNone(numberedList(convertListener))}, "ssl_listeners": {"stomp.listeners.ssl", orNone(numberedList(convertListener))},
 				"default_user": {"stomp.default_user stomp.default_pass", convertSTOMPUser}, "tcp_listen_options": {"stomp.tcp_listen_options", convertSocketOptions},
@@ -257,7 +257,7 @@ func oauthApplication() application {
 	}
 	return application{
 		prefix: prefix,
-		scalars: `resource_server_id resource_server_type scope_prefix verify_aud require_exp issuer jwks_uri token_endpoint authorization_endpoint
+		scalars: `resource_server_id resource_server_type scope_prefix scope_pattern_syntax verify_aud require_exp issuer jwks_uri token_endpoint authorization_endpoint
 			end_session_endpoint discovery_endpoint_path default_oauth_provider`,
 		rules: map[string]rule{
 			"key_config": {

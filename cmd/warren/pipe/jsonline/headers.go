@@ -143,12 +143,21 @@ func formatDecimal(d mq.Decimal) string {
 }
 
 // ParseHeader parses the JSON value of a header, and gives it the type that the value implies.
-func ParseHeader(text string) (any, error) {
+func ParseHeader(name, text string) (any, error) {
 	v, err := parseJSON([]byte(text))
 	if err != nil {
 		return nil, err
 	}
-	return parseField(v, nil, 1)
+	return parseField(withBrokersNumber(name, v), nil, 1)
+}
+
+// withBrokersNumber spells a whole number as an integer if the header is the broker's, which expects one. In any other
+// header, 2.0 is a float. That is the rule of the HTTP API, so a binding matches the same text from both.
+func withBrokersNumber(name string, v value) value {
+	if !strings.HasPrefix(name, "x-") {
+		return v
+	}
+	return value(jsonnumber.Normalize(string(v)))
 }
 
 func parseHeaders(v, types value) (mq.Table, error) {
@@ -187,7 +196,7 @@ func parseField(v, types value, depth int) (any, error) {
 		return string(text), err
 	case v.startsWith('t'), v.startsWith('f'):
 		return v.startsWith('t'), nil
-	case strings.ContainsAny(jsonnumber.Normalize(string(v)), ".eE"):
+	case strings.ContainsAny(string(v), ".eE"):
 		return parseTyped(v, "float64")
 	}
 	return parseTyped(v, "int64")
@@ -207,6 +216,10 @@ func parseTable(v, types value, depth int) (t mq.Table, _ error) {
 	}
 	members, err := v.members()
 	for _, f := range members {
+		if depth == 0 && typesByName[f.name].isNull() {
+			f.value = withBrokersNumber(f.name, f.value)
+		}
+
 		field, err := parseField(f.value, typesByName[f.name], depth+1)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.name, err)

@@ -131,7 +131,7 @@ func TestHandWrittenLines(t *testing.T) {
 
 func TestWholeNumbersInAnySpelling(t *testing.T) {
 	const line = `{"body":"","header_types":{"b":"int8","c":"timestamp","d":"float64"},` +
-		`"properties":{"headers":{"a":N,"b":N,"c":N,"d":N,"e":[N]},"priority":N,"expiration":N,"timestamp":N}}`
+		`"properties":{"headers":{"x-a":N,"b":N,"c":N,"d":N},"priority":N,"expiration":N,"timestamp":N}}`
 	want, err := Parse([]byte(strings.ReplaceAll(line, "N", "10")))
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestMalformedLines(t *testing.T) {
 		`{"body":"","routing_key":"` + long + `"}`:     "routing_key: has 256 bytes",
 		`{"body":"","properties":{"colour":"red"}}`:    "colour: no such property",
 		`{"body":"","properties":{"priority":256}}`:    "priority: must be a whole number",
-		`{"body":"","properties":{"expiration":"1s"}}`: "milliseconds",
+		`{"body":"","properties":{"expiration":"1x"}}`: "milliseconds",
 		`{"body":"","properties":{"type":[]}}`:         "type: must be a string",
 		`{"body":"","properties":{"headers":[]}}`:      "headers: must be a JSON object",
 		header("128", `"int8"`):                        "range of int8",
@@ -200,4 +200,12 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%s became %s: %v, %v", line, written, err, parseErr)
 		}
 	})
+}
+
+func TestWholeFloatIsAFloatUnlessTheBrokerReadsIt(t *testing.T) {
+	for name, want := range map[string]any{"version": 2.0, "x-delay": int64(2)} {
+		if got, err := ParseHeader(name, "2.0"); err != nil || got != want {
+			t.Errorf("%s is %#v, %v, want %#v", name, got, err, want)
+		}
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"warren/internal/jsonnumber"
+	"warren/internal/timetext"
+	"warren/internal/typed"
 	"warren/mq"
 	"warren/mq/basic"
 )
@@ -85,11 +87,10 @@ func SetProperty(p *basic.Properties, name, text string) (err error) {
 	case "reply_to":
 		setText(basic.HasReplyTo, &p.ReplyTo)
 	case "expiration":
-		text = jsonnumber.Normalize(text)
-		setText(basic.HasExpiration, &p.Expiration)
-		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
-			return errors.New("must be a whole number of milliseconds")
+		if text, err = parseExpiration(text); err != nil {
+			return err
 		}
+		setText(basic.HasExpiration, &p.Expiration)
 	case "message_id":
 		setText(basic.HasMessageID, &p.MessageID)
 	case "type":
@@ -120,9 +121,19 @@ func parseTimestamp(text string) (time.Time, error) {
 	if seconds, err := jsonnumber.ParseInt(text); err == nil {
 		return time.Unix(seconds, 0).UTC(), nil
 	}
-	t, err := time.Parse(time.RFC3339, text)
+	t, err := timetext.Moment(text, time.UTC)
 	if err != nil {
-		return t, errors.New("must be seconds since 1970, or a time such as 2030-01-31T12:00:00Z")
+		return t, fmt.Errorf("must be seconds since 1970, or a time: %w", err)
 	}
 	return t, nil
+}
+
+// parseExpiration leaves digits as they are, so that a consumed message is published again unchanged.
+func parseExpiration(text string) (string, error) {
+	if _, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return text, nil
+	}
+
+	ms, err := typed.Milliseconds.Parse(text)
+	return strconv.FormatInt(ms, 10), err
 }
