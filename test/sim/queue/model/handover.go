@@ -81,7 +81,13 @@ func (m *model) leavesBefore(s, later *stay) bool {
 	if s.isReleased() {
 		return s.message.DelayMs <= later.message.DelayMs && m.keepsDelays()
 	}
-	return s.diedOf(reasonExpired) && later.diedOf(reasonExpired) && m.keepsPosition(s.parent)
+	return s.diedOf(reasonExpired) && later.diedOf(reasonExpired) && m.keepsPosition(s.parent) && !m.mayExpireEarlier(later.parent, s.parent)
+}
+
+// mayExpireEarlier reports whether a message may get an earlier expiry than one that has entered its queue before it.
+func (m *model) mayExpireEarlier(later, earlier *stay) bool {
+	hasShorterTTL := later.content.ttl > 0 && (earlier.content.ttl <= 0 || later.content.ttl < earlier.content.ttl)
+	return hasShorterTTL || len(m.settings[later.name]) > 1 || m.Clocks.Overall().Timestamp() != 0
 }
 
 // isConfirmed reports whether a publish has certainly caused the stay.
