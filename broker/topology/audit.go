@@ -15,13 +15,13 @@ import (
 // committed.
 func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
 	if noOp, err := isNoOp(ctx, m, ops); noOp || err != nil {
-		return make([]meta.Result, len(ops)), err
+		return resultsWithoutLog(ctx, m.View(), ops), err
 	}
 	v := m.View()
 	audits, auditedCount := summarizeAudits(ctx, m, v, ops, make([]meta.Result, len(ops)))
 	author, hasAuthor := mq.AuthorOf(ctx)
 	if !hasAuthor || auditedCount == 0 {
-		return m.ProposeOnce(ctx, ops...)
+		return proposeGuarded(ctx, m, ops...)
 	}
 	results, err := proposeWithAudits(ctx, m, v, ops, newAuditSlot(author, m.NowMs()), audits, auditedCount)
 	emitEvents(ctx, m, v, author, ops, results, err)
@@ -31,10 +31,10 @@ func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Resu
 // proposeWithAudits commits operations together with the audits that summarize them.
 func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, slot auditSlot, audits []meta.Audit, auditedCount int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
-		return m.ProposeOnce(ctx, ops...)
+		return proposeGuarded(ctx, m, ops...)
 	}
 	putAudit := slot.putOp(audits)
-	allResults, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), putAudit)...)
+	allResults, err := proposeGuarded(ctx, m, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), putAudit)...)
 	if err != nil {
 		return nil, err
 	}

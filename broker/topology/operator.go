@@ -359,12 +359,12 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 	return n, err
 }
 
-// checkSetting restricts operators to limits, global parameters, the session key (created at the first login),
+// checkSetting restricts operators to limits, global parameters, the session key and logouts,
 // restore marks, the acceptance of restored disks, the hold on the feature level and the retention of the trash.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
 	isMark := meta.IsRestoringSetting(name) || meta.IsRecoverySetting(name) || acceptance.IsSetting(name)
-	isNamed := name == meta.SessionKey || name == meta.LevelHoldSetting || name == meta.TrashRetentionSetting
+	isNamed := meta.IsSessionSetting(name) || name == meta.LevelHoldSetting || name == meta.TrashRetentionSetting
 	if !global && !meta.IsLimitsSetting(name) && !isMark && !isNamed {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)
 	}

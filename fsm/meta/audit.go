@@ -215,7 +215,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 // isAuditedSetting reports whether changes of a setting are audited. Internal settings, which change only as
 // part of another request, are not.
 func isAuditedSetting(setting string) bool {
-	return setting != SessionKey && setting != clockAheadSetting && !IsRestoringSetting(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
+	return !IsSessionSetting(setting) && setting != clockAheadSetting && !IsRestoringSetting(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix) && !strings.HasPrefix(setting, userNamePrefix) && !strings.HasPrefix(setting, zonePrefix)
 }
 

@@ -68,6 +68,7 @@ const (
 	opIfNamesFree      opcode = 44
 	opIfSameExchange   opcode = 45
 	opIfUninitialized  opcode = 46
+	opIfVersion        opcode = 47
 	opDeclareWithQueue opcode = 48
 	opCompactedDeclare opcode = 49
 	opFanoutDeclare    opcode = 50
@@ -312,6 +313,8 @@ func blankOp(code opcode) Op {
 		return IfNamesFree{}
 	case opIfSameExchange:
 		return IfSameExchange{}
+	case opIfVersion:
+		return IfVersion{}
 	case opIfUninitialized:
 		return IfUninitialized{}
 	case opDeclareWithQueue:

@@ -22,6 +22,8 @@ const (
 	levelGivenUp        = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
 	levelUsedNames      = 30 // the names of deleted users are recorded; an older standby could not copy that
 	levelAllCompared    = 30 // a redeclaration compares each argument that has an effect
+	LevelConditions     = 30 // the log has the operation IfVersion
+	LevelSessionIDs     = 30 // the sessions of the web UI have IDs, by which a logout ends them
 	LevelUndoneFirst    = 30 // messages have the flag queue.Undone
 	LevelWorkedQuota    = 30 // leaders name the backlogs of a vhost at its quota
 	LevelExactAcks      = 30 // queues keep the exact times of acknowledgements

@@ -59,6 +59,14 @@ func IsRestoringSetting(setting string) bool { return strings.HasPrefix(setting,
 // nor a limit, so listings and definition files omit it.
 const SessionKey = "session_key"
 
+// EndedSessionPrefix begins the settings that record the logouts of operators.
+const EndedSessionPrefix = "ended_session:"
+
+// IsSessionSetting reports whether a setting belongs to the sessions of operators.
+func IsSessionSetting(setting string) bool {
+	return setting == SessionKey || strings.HasPrefix(setting, EndedSessionPrefix)
+}
+
 // clusterNameParameter is the global parameter that holds the cluster's name, as in RabbitMQ.
 const clusterNameParameter = "cluster_name"
 

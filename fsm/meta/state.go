@@ -272,6 +272,8 @@ func (s *State) apply(op Op) Result {
 		return s.ifNamesFree(op)
 	case IfSameExchange:
 		return s.ifSameExchange(op)
+	case IfVersion:
+		return s.ifVersion(op)
 	case IfUninitialized:
 		return s.ifUninitialized()
 	case QueueRelocate:

@@ -85,7 +85,7 @@ func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
-	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams, QueueAccept, QueueUseFormer:
+	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams, QueueAccept, QueueUseFormer, IfVersion:
 		return true
 	case SettingPut:
 		return op.Name != LevelSetting

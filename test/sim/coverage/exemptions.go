@@ -4,7 +4,7 @@ package main
 func exemptions() map[string][]string {
 	return map[string][]string{
 		"it changes no queue and no stream": {
-			"meta.opOldPasswordPut", "meta.opPasswordRotate", "meta.opTopicClear", "meta.opUserPassword",
+			"meta.opIfVersion", "meta.opOldPasswordPut", "meta.opPasswordRotate", "meta.opTopicClear", "meta.opUserPassword",
 		},
 		"the MQTT schedules apply it, but it is the default action, which has no branch of its own": {"queue.Put"},
 		"the MQTT schedules have no operator who deletes retained messages":                         {"queue.DeletePrefix"},
