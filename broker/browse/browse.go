@@ -131,5 +131,5 @@ func (p *Page) Layout(c *fields.Codec) {
 // case-sensitive.
 func Match(c mq.Content, text string) bool {
 	b := []byte(text)
-	return len(b) == 0 || bytes.Contains(c.RoutingKey(), b) || bytes.Contains(c.Body(), b) || format.Contains(c, text)
+	return len(b) == 0 || bytes.Contains(c.RoutingKey(), b) || bodyContains(c.Body(), b) || format.Contains(c, text)
 }

@@ -25,7 +25,7 @@ type handovers struct {
 
 func (hs *handovers) stop() {
 	hs.l.sender.Stop()
-	hs.cycles = nil
+	hs.causes = nil
 }
 
 // start continues the handovers recorded in the log.
@@ -84,7 +84,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 			subject := loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}
 			hs.losses.AddStored(subject.InCycle(x.Cycle), hs.bodies, x.Source, x.Seq, x.Seq)
 		} else if x.Cycle != "" {
-			hs.noteCycle(messageKey{x.Source, x.Seq}, x.Cycle)
+			hs.noteCause(messageKey{x.Source, x.Seq}, x.Cycle)
 		}
 	case x.IsDueInQueue():
 	case x.Why == address.DelayOver:
@@ -92,6 +92,9 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	default:
 		hs.stats.DeadLettered++
 		why = mq.DeadLettered
+		if !hs.host.View().IsDeleted(x.Source) {
+			hs.noteCause(messageKey{x.Source, x.Seq}, string(x.Why))
+		}
 	}
 	hs.removals[x.Source] = addRemoval(hs.removals[x.Source], x.Seq, why, trashing)
 }

@@ -21,7 +21,7 @@ func (c *core) reportUnconsumed(fx *queue.Effects) {
 	for _, r := range fx.Unconsumed {
 		q := c.host.View().QueueByID(r.Queue)
 		if q == nil {
-			maps.DeleteFunc(c.cycles, func(m messageKey, _ string) bool { return m.queue == r.Queue })
+			maps.DeleteFunc(c.causes, func(m messageKey, _ string) bool { return m.queue == r.Queue })
 			continue
 		}
 		if q.Role != meta.ClientQueue && q.Role != meta.RoleDelayed {
@@ -35,27 +35,40 @@ func (c *core) reportUnconsumed(fx *queue.Effects) {
 		// Of the messages beyond a length limit, the trash keeps only those that a new policy drops at once.
 		subject.ByNewPolicy = r.Why == mq.OverLength && slices.Contains(fx.Kept, r.Range)
 
-		if r.Why == mq.Undelivered && len(c.cycles) > 0 {
-			c.reportWithCycles(subject, r)
+		if (r.Why == mq.Undelivered || r.Why == mq.DeadLettered) && len(c.causes) > 0 {
+			c.reportWithCauses(subject, r)
 		} else {
 			c.losses.AddStored(subject, c.bodies, r.Queue, r.First, r.Last)
 		}
 	}
 }
 
-// noteCycle keeps the cause of a removal until its commit. The log has only mq.Undelivered, which every version can apply.
-func (c *core) noteCycle(m messageKey, cycle string) {
-	if c.cycles == nil {
-		c.cycles = map[messageKey]string{}
+// noteCause keeps the cause of a removal until its commit, because the log has only the mq.Removal. It is the cycle of an
+// undelivered dead letter, or the address.Reason of a delivered one.
+func (c *core) noteCause(m messageKey, cause string) {
+	if c.causes == nil {
+		c.causes = map[messageKey]string{}
 	}
-	c.cycles[m] = cycle
+	c.causes[m] = cause
 }
 
-func (c *core) reportWithCycles(subject loss.Subject, r queue.Unconsumed) {
-	for seq := r.First; seq <= r.Last; seq++ {
-		m := messageKey{r.Queue, seq}
-		c.losses.AddStored(subject.InCycle(c.cycles[m]), c.bodies, r.Queue, seq, seq)
-		delete(c.cycles, m)
+// reportWithCauses reports each run of messages with the same cause.
+func (c *core) reportWithCauses(subject loss.Subject, r queue.Unconsumed) {
+	for first, seq := r.First, r.First; seq <= r.Last; seq++ {
+		cause := c.causes[messageKey{r.Queue, seq}]
+		delete(c.causes, messageKey{r.Queue, seq})
+		if seq < r.Last && c.causes[messageKey{r.Queue, seq + 1}] == cause {
+			continue
+		}
+
+		run := subject
+		if r.Why == mq.Undelivered {
+			run = subject.InCycle(cause)
+		} else if cause != "" {
+			run.Reason = loss.DeadLetteredFor(cause)
+		}
+		c.losses.AddStored(run, c.bodies, r.Queue, first, seq)
+		first = seq + 1
 	}
 }
 

@@ -118,7 +118,7 @@ type core struct {
 	savedCounters     savedCounters
 	viewLag           viewLag // see metadataLag.resignIfBehind
 
-	cycles map[messageKey]string // see noteCycle
+	causes map[messageKey]string // see noteCause
 }
 
 // Options are the dependencies of a shard.

@@ -3,6 +3,7 @@ package timeline
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -38,11 +39,14 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 	queues := queuesOf(v, query)
 	slices.SortStableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
 
-	var unsearched, unsearchable []string
+	var unsearched, unsearchable, unreadable []string
 	search := func(q *meta.Queue, request api.Browse) {
 		request.Search, request.Count = query.ID, MatchesMax
 		found, err = s.appendMatches(ctx, found, caller, q, request)
-		if err != nil && !isRefusedOrGone(err) && !slices.Contains(unsearched, q.Name) {
+		switch e, isKnown := errors.AsType[*mq.Error](err); {
+		case isKnown && e.Code == mq.AccessRefused && !slices.Contains(unreadable, q.Name):
+			unreadable = append(unreadable, q.Name)
+		case err != nil && !isRefusedOrGone(err) && !slices.Contains(unsearched, q.Name):
 			unsearched = append(unsearched, q.Name)
 		}
 	}
@@ -74,6 +78,7 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 		unsearchable = append(unsearchable, delayingExchanges(v, query.VHost, depths)...)
 	}
 	f.addCaveatAbout(textUnsearched, unsearched)
+	f.addCaveatAbout(textUnreadable, unreadable)
 	f.addCaveatAbout(textUnsearchable, unsearchable)
 	return found, nil
 }

@@ -29,6 +29,10 @@ var templates = map[string]string{
 	"dropped purged":                       "{n} {n|message was|messages were} purged or deleted from queue {name}.",
 	"dropped queue_deleted":                "Queue {name} was deleted with {n} {n|message|messages}.",
 	"dropped dead_lettered":                "Queue {name} passed {n} {n|message|messages} to its dead-letter exchange.",
+	"dropped dead_lettered_rejected":       "Consumers of {name} rejected {n} {n|message|messages}, which went to its dead-letter exchange.",
+	"dropped dead_lettered_expired":        "{n} {n|message|messages} expired in queue {name}, and went to its dead-letter exchange.",
+	"dropped dead_lettered_maxlen":         "{n} {n|message|messages} exceeded the length limit of queue {name}, and went to its dead-letter exchange.",
+	"dropped dead_lettered_delivery_limit": "{n} {n|message|messages} exceeded the delivery limit of queue {name}, and went to its dead-letter exchange.",
 	"dropped dead_letter_unroutable":       "Queue {name} lost {n} dead {n|letter|letters}: its dead-letter exchange was missing or had no matching binding.",
 	"dropped dead_letter_cycle":            "Queue {name} dropped {n} dead {n|letter|letters} to end a cycle: no consumer had rejected {n|it|them} on the way round.",
 	"dropped dead_letter_destination_full": "Queue {name} lost {n} dead {n|letter|letters}: the destination was full.",
@@ -92,6 +96,7 @@ const (
 	textUnsearchable = "Streams and delayed exchanges are not searched: {names}."
 	textInTrash      = "The trash has {n} {n|message|messages} from {names}. To bring {n|it|them} back: warren ctl undo {id}."
 	textMoreInTrash  = "Older entries of the trash also have such messages: see warren ctl list_trash."
+	textUnreadable   = "{n} {n|queue was|queues were} not searched, because you lack the read permission: {names}."
 	textUnsearched   = "{n} {n|queue|queues} could not be searched to the end: {names}."
 )
 

@@ -129,7 +129,7 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 
 // settingsBehind returns the arguments of a queue that can cause a loss.
 func settingsBehind(reason string) []string {
-	switch reason {
+	switch loss.WithoutCause(reason) {
 	case mq.Expired.String():
 		return []string{"x-message-ttl"}
 	case mq.OverLength.String(), loss.Refused:

@@ -90,7 +90,7 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 
 // isHarmful reports whether a person must act on a queue's loss of messages.
 func (j *lossJudge) isHarmful(b *loss.Batch, run *lossRun) bool {
-	switch b.Reason {
+	switch loss.WithoutCause(b.Reason) {
 	case mq.DeadLettered.String(), mq.Duplicate.String():
 		return false
 	case mq.Purged.String(), mq.QueueDeleted.String():

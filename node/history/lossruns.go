@@ -135,7 +135,7 @@ func (runs *lossRuns) writeLines(log *slog.Logger, totals bool) {
 
 // isLogged reports whether a run has losses for the log. Of the messages that no queue has lost, only harm is logged.
 func (run *lossRun) isLogged() bool {
-	switch run.Reason {
+	switch loss.WithoutCause(run.Reason) {
 	case mq.DeadLettered.String(), loss.Unroutable, loss.Returned, loss.Refused:
 		return run.level != diagnosis.Notice
 	}

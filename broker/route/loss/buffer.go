@@ -6,6 +6,7 @@
 package loss
 
 import (
+	"strings"
 	"sync"
 
 	"warren/fsm/meta"
@@ -50,6 +51,17 @@ const (
 	Refused    = "refused"
 	Cycle      = "dead_letter_cycle" // the counters of its queue have it as mq.Undelivered
 )
+
+// DeadLetteredFor returns the reason for dead letters with a cause, which is a reason of their x-death header.
+func DeadLetteredFor(cause string) string { return mq.DeadLettered.String() + "_" + cause }
+
+// WithoutCause is the inverse of DeadLetteredFor. It returns any other reason as it is.
+func WithoutCause(reason string) string {
+	if strings.HasPrefix(reason, mq.DeadLettered.String()) {
+		return mq.DeadLettered.String()
+	}
+	return reason
+}
 
 // LastLeft is the reason for the loss of the last consumer.
 const LastLeft = "last_left"

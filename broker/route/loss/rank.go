@@ -36,7 +36,7 @@ func rankOf(s Subject, isRecurring bool) (r rank) {
 
 // isRoutine reports whether an application has asked for the loss.
 func (s Subject) isRoutine() bool {
-	switch s.Reason {
+	switch WithoutCause(s.Reason) {
 	case mq.Expired.String(), mq.OverLength.String(), mq.DeadLettered.String(), mq.Duplicate.String(), Refused:
 		return !s.ByNewPolicy
 	}
