@@ -24,7 +24,9 @@ import (
 type externalSession struct {
 	User     string `json:",omitempty"` // empty for a token
 	Password string
-	Until    int64 // the Unix time at which the session ends
+	ID       string `json:",omitempty"` // see newSessionID
+	Name     string `json:",omitempty"` // of the user, as the backend has it
+	Until    int64  // the Unix time at which the session ends
 	// Timeout is the configured session timeout at login. If it is set, Until is never extended.
 	Timeout time.Duration `json:",omitempty"`
 	// Renewal is the refresh token, which is used from the Unix time RenewAt on.
@@ -40,6 +42,7 @@ const (
 )
 
 func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, session externalSession, user *mq.User) {
+	session.ID, session.Name = cmp.Or(session.ID, s.newSessionID()), user.Name
 	if session.Timeout == 0 {
 		session.Timeout = s.source.API.Restrictions().SessionTimeout
 		session.Until = s.now().Add(cmp.Or(session.Timeout, sessionIdleTimeout)).Unix()
@@ -61,13 +64,8 @@ func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, ke
 	s.setSessionCookies(w, r, parts...)
 }
 
-// authByExternalSession authenticates a request by a session that holds a password or token. If found is true
-// and o is nil, it has written the error response.
-func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (o *operator, found bool) {
-	key, ok := s.source.Metadata.View().Setting(meta.SessionKey)
-	if !ok {
-		return nil, false
-	}
+// readExternalSession returns the session in a request's cookies, if those are genuine.
+func (s *Server) readExternalSession(v *meta.View, r *http.Request) (session externalSession, ok bool) {
 	var text string
 	for i := 1; i < cookiePartsMax; i++ {
 		c, err := r.Cookie(s.sessionCookieName(i))
@@ -76,10 +74,22 @@ func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (
 		}
 		text += c.Value
 	}
-	var session externalSession
-	if text == "" || !decryptCookie(key, text, &session) {
+
+	key, hasKey := v.Setting(meta.SessionKey)
+	ok = hasKey && text != "" && decryptCookie(key, text, &session)
+	return session, ok
+}
+
+// authByExternalSession authenticates a request by a session that holds a password or token. If found is true
+// and o is nil, it has written the error response.
+func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (o *operator, found bool) {
+	v := s.source.Metadata.View()
+	session, ok := s.readExternalSession(v, r)
+	if !ok || hasEnded(v, session.ID) {
 		return nil, false
 	}
+
+	key, _ := v.Setting(meta.SessionKey)
 	timeLeft := time.Unix(session.Until, 0).Sub(s.now())
 	if restrictions := s.source.API.Restrictions(); timeLeft <= 0 || session.Timeout != restrictions.SessionTimeout || session.User != "" && restrictions.NoPasswords {
 		return nil, false

@@ -19,8 +19,8 @@ import (
 )
 
 // A web UI login gets a cookie, so that the password is not sent with each request. The cookie holds the user
-// name and the expiry, authenticated by a MAC. Any node can verify it, so nodes store no sessions and a
-// session survives the loss of a node.
+// name, the expiry and an ID, authenticated by a MAC. Any node can verify it, so nodes store only the sessions
+// that have ended (logout.go), and a session survives the loss of a node.
 //
 // The MAC key is derived from two values in the replicated metadata: a random key that the first login
 // creates, and the hash of the password used to log in. Forging a cookie therefore requires read access to
@@ -43,6 +43,7 @@ const (
 	loginBytesMax    = 32 << 10 // a password may be a token
 	sessionHeadBytes = 1 + 8    // flags, and the expiry as Unix time
 	sessionIsLocal   = 1        // flag: the session was started by a local client
+	sessionHasID     = 2        // flag: the ID follows the head
 )
 
 // serveLogin verifies a user name and password, and starts a session.
@@ -71,17 +72,11 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	}
 	// An external backend may have a user of the same name, or may have verified this user's password.
 	if o.Rights == nil && o.Hash != "" && s.source.Logins.OwnUsers() {
-		s.issueSession(w, r, key, o.User)
+		s.issueSession(w, r, key, o.User, s.newSessionID())
 	} else {
 		s.issueExternalSession(w, r, key, externalSession{User: login.Username, Password: login.Password}, &o.User)
 	}
 	writeJSON(w, http.StatusOK, map[string]any{"name": o.Name, "tags": o.Tags})
-}
-
-// serveLogout ends the session in the browser.
-func (s *Server) serveLogout(w http.ResponseWriter, r *http.Request) {
-	s.setSessionCookies(w, r)
-	w.WriteHeader(http.StatusNoContent)
 }
 
 // ensureSessionKey returns the random part of the MAC key, and creates it on the first login.
@@ -110,14 +105,17 @@ func (s *Server) ensureSessionKey(ctx context.Context) (string, error) {
 	return key, nil
 }
 
-func (s *Server) issueSession(w http.ResponseWriter, r *http.Request, key string, u mq.User) {
+func (s *Server) issueSession(w http.ResponseWriter, r *http.Request, key string, u mq.User, id string) {
 	timeout := s.source.API.Restrictions().SessionTimeout
 	var flags byte
 	if clientAddress(r).Loopback {
-		flags = sessionIsLocal
+		flags |= sessionIsLocal
+	}
+	if id != "" {
+		flags |= sessionHasID
 	}
 	payload := append([]byte{flags}, binary.BigEndian.AppendUint64(nil, uint64(s.now().Add(cmp.Or(timeout, sessionIdleTimeout)).Unix()))...)
-	payload = append(payload, u.Name...)
+	payload = append(payload, id+u.Name...)
 	s.setSessionCookies(w, r, base64.RawURLEncoding.EncodeToString(append(payload, sessionMAC(key, u.Hash, timeout, payload)...)))
 }
 
@@ -134,44 +132,64 @@ func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte 
 	return m.Sum(nil)
 }
 
-// authBySession returns the user of a request's session, or nil if it has no valid session.
-func (s *Server) authBySession(current meta.Current, w http.ResponseWriter, r *http.Request) *operator {
-	v := current.View()
-	key, ok := v.Setting(meta.SessionKey)
-	restrictions := s.source.API.Restrictions()
-	if !ok || !s.source.Logins.OwnUsers() || restrictions.NoPasswords {
-		return nil
-	}
+// internalSession is the content of a genuine cookie.
+type internalSession struct {
+	user    mq.User
+	id      string
+	until   time.Time
+	isLocal bool
+}
+
+// readSession returns the session in a request's cookie, if that is genuine and its password is still valid.
+func (s *Server) readSession(v *meta.View, r *http.Request) (session internalSession, ok bool) {
+	key, hasKey := v.Setting(meta.SessionKey)
 	c, err := r.Cookie(s.sessionCookieName(0))
-	if err != nil {
-		return nil
+	if !hasKey || err != nil {
+		return session, false
 	}
 	b, err := base64.RawURLEncoding.DecodeString(c.Value)
 	if err != nil || len(b) <= sessionHeadBytes+sha256.Size {
-		return nil
+		return session, false
 	}
+
 	payload, mac := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
-	u := v.User(string(payload[sessionHeadBytes:]))
-	if u == nil {
-		return nil
+	flags, name := payload[0], string(payload[sessionHeadBytes:])
+	if flags&sessionHasID != 0 && len(name) > sessionIDBytes {
+		session.id, name = name[:sessionIDBytes], name[sessionIDBytes:]
 	}
-	user := mq.User{Name: u.Name, Tags: u.Tags}
+	u := v.User(name)
+	if u == nil {
+		return session, false
+	}
+
+	session.user = mq.User{Name: u.Name, Tags: u.Tags}
+	session.until, session.isLocal = time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0), flags&sessionIsLocal != 0
 	for _, p := range v.Passwords(u, s.now().UnixMilli()) {
-		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, restrictions.SessionTimeout, payload)) {
-			user.Hash = p.Hash
+		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, s.source.API.Restrictions().SessionTimeout, payload)) {
+			session.user.Hash = p.Hash
 		}
 	}
-	if user.Hash == "" {
+	return session, session.user.Hash != ""
+}
+
+// authBySession returns the user of a request's session, or nil if it has no valid session.
+func (s *Server) authBySession(current meta.Current, w http.ResponseWriter, r *http.Request) *operator {
+	v, restrictions := current.View(), s.source.API.Restrictions()
+	session, ok := s.readSession(v, r)
+	if !ok || hasEnded(v, session.id) || !s.source.Logins.OwnUsers() || restrictions.NoPasswords {
 		return nil
 	}
-	timeLeft := time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0).Sub(s.now())
+
 	// Sessions of loopback users, and those started locally, are valid only from this machine.
-	localOnly := payload[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
+	localOnly := session.isLocal || slices.Contains(s.source.Logins.LoopbackUsers(), session.user.Name)
+	timeLeft := session.until.Sub(s.now())
 	if timeLeft <= 0 || localOnly && !clientAddress(r).Loopback {
 		return nil
 	}
+
 	if restrictions.SessionTimeout == 0 && timeLeft < sessionIdleTimeout-sessionAgeMax {
-		s.issueSession(w, r, key, user)
+		key, _ := v.Setting(meta.SessionKey)
+		s.issueSession(w, r, key, session.user, session.id)
 	}
-	return &operator{User: user}
+	return &operator{User: session.user}
 }

@@ -13,10 +13,12 @@ type QueueChange struct {
 	Name    string       `json:"name"`
 	Changes []Difference `json:"changes"`
 	// Removed counts the present messages that the change drops or dead-letters. They are counted just before it.
-	Removed   int64    `json:"removed"`
-	RemovedTo string   `json:"removed_to"`      // "" if Removed is 0
-	Trash     string   `json:"trash,omitempty"` // the entry that keeps those that reach no queue
-	Notes     []string `json:"notes"`
+	Removed   int64  `json:"removed"`
+	RemovedTo string `json:"removed_to"` // "" if Removed is 0
+	// IsUncounted is set if the leader has not responded, so that Removed may be too low.
+	IsUncounted bool     `json:"uncounted,omitempty"`
+	Trash       string   `json:"trash,omitempty"` // the entry that keeps those that reach no queue
+	Notes       []string `json:"notes"`
 	// Former has the earlier declarations that the queue accepts after the change.
 	Former []FormerDeclaration `json:"former_declarations"`
 }

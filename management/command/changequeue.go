@@ -32,6 +32,7 @@ func changeQueueCommands() []Command {
 			{Name: "finish", Default: false, Help: "Stop accepting the old declarations, and show when they were last used"},
 			{Name: "all", Default: false, Help: "With --finish and without <queue>: finish all changing queues of the vhost"},
 			{Name: "dry-run", Default: false, Help: "Show what the command would do, and change nothing"},
+			boundOption(),
 			permanentOption(),
 		},
 		Keys:      ChangeableArguments(),

@@ -37,7 +37,7 @@ func definitionCommands() []Command {
 			Name: "import_definitions", Group: GroupBackup, Args: "[<path>]",
 			Help: "Import definitions exported by Warren or RabbitMQ",
 			Details: "Without <path>, or with -, the definitions are read from standard input. Entries that do not name a vhost are imported into " +
-				"the vhost given by --vhost.\n" +
+				"the vhost given by --vhost. Without that option, the export of one vhost goes into the vhost that it came from.\n" +
 				"An existing exchange stays as it is, and so does a queue unless you add --update. The command names those that differ from the file. " +
 				"If the file asks for a change that a queue does not allow, nothing is imported. " +
 				"If a node fails meanwhile, the import can stop halfway. It then lists the queues that it has changed, and repeating it does the rest.",
@@ -47,7 +47,7 @@ func definitionCommands() []Command {
 				{Name: "dry-run", Default: false, Help: "Show the planned changes, and the messages that they would remove, without applying them"},
 				{Name: "update", Default: false, Seconds: moveQueueTimeoutSeconds, Help: "Also change the existing queues that differ from the file, as change_queue does"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
-				permanentOption(),
+				boundOption(), permanentOption(),
 			},
 			Do: newAction(changeTask.importDefinitions), NumSentArgs: &Count{1, 1},
 			LongRunning: true,
@@ -133,6 +133,10 @@ func importDefinitionsFile(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
 
+	if vhost := definitions.ExportedVHost(text); vhost != "" && !l.Explicit["vhost"] {
+		l.Options["vhost"] = vhost
+	}
+
 	l.Args = []string{text}
 	reply, err := l.send(ctx)
 	switch {
@@ -211,6 +215,9 @@ func (t changeTask) applyPlan(ctx context.Context, p *definitions.Plan) (_ api.R
 		return api.Reply{Message: strings.Join(out, "\n")}, nil
 	}
 
+	if err := t.changes().CheckImport(ctx, p); err != nil {
+		return api.Reply{}, err
+	}
 	if err := p.Apply(ctx, t.operator.Name); err != nil {
 		return api.Reply{}, t.explainStoppedImport(err, p, updates)
 	}

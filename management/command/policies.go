@@ -33,14 +33,14 @@ func policyCommands() []Command {
 				"only the one with the highest priority applies. The keys keep-acknowledged and max-delivery-rate are the exception: they apply " +
 				"beside any other policy. <definition> is a JSON object with the keys below.\n" +
 				"The command names the settings that queues lose, and counts the messages that a new limit drops at once. The trash " +
-				"keeps those. To see the effect first, use preview_policy.\n" +
+				"keeps those. To see the effect first, use preview_policy, and pass its number to --max-removed.\n" +
 				"RabbitMQ's mirroring keys (ha-*) are accepted and have no effect.",
 			Examples: []string{
 				`set_policy --apply-to queues lengths '^logs\.' '{"max-length": 100000}'`,
 				`set_policy --priority 1 retries '^orders$' '{"delivery-limit": 5, "dead-letter-exchange": "dead"}'`,
 			},
 			NumArgs:   Count{3, 3},
-			Options:   append(policyOptions(), permanentOption()),
+			Options:   append(policyOptions(), boundOption(), permanentOption()),
 			Keys:      policyKeys(queuearg.RegularPolicy),
 			AllowedTo: VHostAdministrators,
 			Do:        newAction(explainTask.setPolicy),
@@ -52,7 +52,7 @@ func policyCommands() []Command {
 			Help:      "Delete a policy",
 			Examples:  []string{"clear_policy lengths"},
 			NumArgs:   Count{1, 1},
-			Options:   []Option{permanentOption()},
+			Options:   []Option{boundOption(), permanentOption()},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction(explainTask.clearPolicy, requireVHost),
 			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
@@ -73,7 +73,7 @@ func policyCommands() []Command {
 				"but allows only the keys below.",
 			Examples: []string{`set_operator_policy --apply-to queues cap '.*' '{"max-length": 1000000}'`},
 			NumArgs:  Count{3, 3},
-			Options:  append(policyOptions(), permanentOption()),
+			Options:  append(policyOptions(), boundOption(), permanentOption()),
 			Keys:     policyKeys(queuearg.OperatorPolicy),
 			Do:       newAction(explainTask.setPolicy),
 			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
@@ -84,7 +84,7 @@ func policyCommands() []Command {
 			Help:     "Delete an operator policy",
 			Examples: []string{"clear_operator_policy cap"},
 			NumArgs:  Count{1, 1},
-			Options:  []Option{permanentOption()},
+			Options:  []Option{boundOption(), permanentOption()},
 			Do:       newAction(explainTask.clearPolicy, requireVHost),
 			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
@@ -145,6 +145,10 @@ func (t explainTask) setPolicy(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 
+	if err := t.removal.Bound.CheckPolicy(ctx, t.explainer, t.view.Unfiltered(), op); err != nil {
+		return api.Reply{}, err
+	}
+
 	outcome := t.describeOutcome(ctx, op)
 	r, err := t.commitChange(ctx, op)
 	if err == nil {
@@ -182,6 +186,10 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 
 func (t explainTask) clearPolicy(ctx context.Context) (api.Reply, error) {
 	op := meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()}
+	if err := t.removal.Bound.CheckPolicy(ctx, t.explainer, t.view.Unfiltered(), op); err != nil {
+		return api.Reply{}, err
+	}
+
 	outcome := t.describeOutcome(ctx, op)
 	r, err := t.commitRemoval(ctx, op, fmt.Sprintf("%s '%s' in vhost '%s'", policyKind(op.Operator), op.Name, op.VHost))
 	if err == nil {

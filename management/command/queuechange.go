@@ -88,6 +88,10 @@ func (s QueueChanges) Apply(ctx context.Context, vhost string, change mq.QueueCh
 		return result, err
 	}
 
+	if err := s.Removal.Bound.checkChange(result); err != nil {
+		return result, err
+	}
+
 	// Also a change without differences is made: it may be the repetition of one that some leader has not confirmed.
 	if err := s.Changer.ChangeQueue(ctx, s.Caller, vhost, change); err != nil {
 		return result, err
@@ -175,13 +179,14 @@ func (s QueueChanges) describe(v *meta.View, before, after *meta.Queue, forecast
 		isPermanent: s.Removal.Permanent,
 	}
 	result := api.QueueChange{
-		VHost:     after.VHost,
-		Name:      after.Name,
-		Changes:   []api.Difference{},
-		Removed:   effects.removed(),
-		RemovedTo: effects.removedTo(),
-		Notes:     effects.notes(),
-		Former:    api.FormerDeclarations(after.Former),
+		VHost:       after.VHost,
+		Name:        after.Name,
+		Changes:     []api.Difference{},
+		Removed:     effects.removed(),
+		RemovedTo:   effects.removedTo(),
+		IsUncounted: effects.removals.UnknownQueues > 0,
+		Notes:       effects.notes(),
+		Former:      api.FormerDeclarations(after.Former),
 	}
 	for _, d := range effects.differences {
 		result.Changes = append(result.Changes, api.Difference{Name: d.Name, Old: api.FieldJSON(d.Old), New: api.FieldJSON(d.New)})

@@ -18,6 +18,7 @@ const trashIDsMax = 100
 // return the IDs of the entries of the trash that it may have made.
 type Removal struct {
 	mq.Disposal // for the context of the request
+	Bound       Bound
 	user        string
 	index       uint64 // of the metadata before the request
 }

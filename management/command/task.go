@@ -117,8 +117,10 @@ func (c *Command) Stream(ctx context.Context, node *Node, operator *mq.User, req
 		return api.Reply{}, err
 	}
 	if c.Has("permanent") {
-		t.removal = NewRemoval(visibility.View, operator.Name, c.IsPermanent(req))
-		ctx = mq.WithDisposal(ctx, t.removal.Disposal)
+		var err error
+		if ctx, err = t.beginRemoval(ctx, c); err != nil {
+			return api.Reply{}, err
+		}
 	}
 
 	r, err := c.Do(ctx, t, node)

@@ -226,7 +226,7 @@ func ExportVHost(v *meta.View, vhost string) map[string]any {
 	var d File
 	d.addVHostObjects(v, vhost)
 	out := map[string]any{
-		"rabbitmq_definition_format": "single_virtual_host", "explanation": "Definitions of virtual host '" + vhost + "'", "original_vhost_name": vhost,
+		"rabbitmq_definition_format": "single_virtual_host", "explanation": "Definitions of virtual host '" + vhost + "'", exportedVHostKey: vhost,
 		"limits": vhostLimitsJSON(v, vhost),
 	}
 	if h := v.VHost(vhost); h != nil {

@@ -72,7 +72,8 @@ func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 
 // Options select how an operator's import treats a file.
 type Options struct {
-	VHost string // for the entries that name no vhost
+	// VHost is for the entries that name no vhost. If it is empty, they go into the ExportedVHost, or else into "/".
+	VHost string
 	// IntoVHost imports all vhost-scoped entries into VHost, as RabbitMQ does, and ignores all other entries.
 	IntoVHost bool
 	// SkipLinks neither checks nor plans the parameters of shovels and upstreams.
@@ -81,9 +82,9 @@ type Options struct {
 	UpdateQueue QueueUpdater
 }
 
-// ReadWith is Read with options.
+// ReadWith is Read for an operator. It also refuses a file of another kind.
 func ReadWith(file []byte, cluster Cluster, o Options) (*Plan, error) {
-	p := &Plan{cluster: cluster, vhost: o.VHost, forceVHost: o.IntoVHost, updateQueue: o.UpdateQueue}
+	p := &Plan{cluster: cluster, isOperators: true, vhost: o.VHost, forceVHost: o.IntoVHost, updateQueue: o.UpdateQueue}
 	if o.SkipLinks {
 		p.linkPolicy = skipAllLinks
 	}

@@ -25,6 +25,7 @@ type Plan struct {
 	forceVHost        bool   // import all entries into vhost, ignoring the vhosts that they name
 	isBackup          bool   // the file is from a backup, and messages follow
 	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
+	isOperators       bool   // see ReadWith
 	fromWarren        bool
 
 	linkPolicy     linkPolicy
@@ -70,6 +71,12 @@ func (p *Plan) parseFile(text string) error {
 	p.view, p.plannedVHosts, p.plannedUsers = p.cluster.View(), map[string]bool{}, map[string]bool{}
 	p.plannedQueues, p.plannedExchanges = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
 	p.vhosts, p.comparedQueues = map[string]*meta.VHost{}, map[objectKey]bool{}
+	if p.isOperators {
+		if err := p.readOrigin(text); err != nil {
+			return err
+		}
+	}
+
 	names := []string{"product_name", "parameters", "policies", "exchanges", "queues", "bindings"}
 	if !p.forceVHost {
 		names = append(names, "users", "vhosts", "permissions", "topic_permissions", "global_parameters")
@@ -494,4 +501,22 @@ func (p *Plan) planQueue(r *record) {
 			Former:     p.readFormer(r),
 		})
 	}
+}
+
+// UserAfter returns a user's record after Apply, and the hash of the old password that Apply would give the user, if any.
+func (p *Plan) UserAfter(name string) (u *meta.User, oldHash string) {
+	u = p.view.User(name)
+	for _, x := range p.adminChanges {
+		switch op := x.change.(type) {
+		case meta.UserPut:
+			if op.Name == name {
+				u = new(meta.User(op))
+			}
+		case meta.OldPasswordPut:
+			if op.User == name {
+				oldHash = op.Hash
+			}
+		}
+	}
+	return u, oldHash
 }

@@ -33,6 +33,10 @@ type AcceptRequest struct {
 	acceptance.Target
 	Until string `json:"until"` // see timetext.Expiry; empty for good
 	Note  string `json:"note"`
+	// Zone applies to a time in Until that names none. It is UTC if empty.
+	Zone string `json:"zone"`
+	// Matching is a name that the pattern must match, or empty.
+	Matching string `json:"matching"`
 }
 
 // Acceptance is an acceptance.Record as operators see it.
@@ -89,7 +93,7 @@ func Accept(ctx context.Context, m Metadata, v role.View, req AcceptRequest, now
 	if err := req.check(); err != nil {
 		return nil, err
 	}
-	untilMs, err := timetext.Expiry(cmp.Or(req.Until, "forever"), now)
+	untilMs, err := timetext.ExpiryIn(cmp.Or(req.Until, "forever"), cmp.Or(req.Zone, "UTC"), now)
 	if err != nil {
 		return nil, refuse("%v", err)
 	}
@@ -131,7 +135,7 @@ func refuse(format string, args ...any) error {
 func (req *AcceptRequest) check() error {
 	s, namesObjects := Kind(req.Kind).scope(), req.Object != "" || req.Pattern != ""
 	switch {
-	case max(len(req.Kind), len(req.Object), len(req.Pattern), len(req.Note)) > acceptanceTextBytesMax:
+	case max(len(req.Kind), len(req.Object), len(req.Pattern), len(req.Note), len(req.Zone), len(req.Matching)) > acceptanceTextBytesMax:
 		return refuse("a kind, a name, a pattern and a note have at most %d bytes", acceptanceTextBytesMax)
 	case s == 0:
 		return refuse("'%s' is not a kind of finding. The kinds are: %s", req.Kind, listAcceptableKinds())
@@ -145,8 +149,12 @@ func (req *AcceptRequest) check() error {
 		return refuse("give an object or a pattern, not both")
 	}
 
-	if _, err := compileAcceptPattern(req.Pattern); err != nil {
+	pattern, err := compileAcceptPattern(req.Pattern)
+	if err != nil {
 		return refuse("the pattern must be a regular expression, such as '^reports\\.': %v", err)
+	}
+	if req.Matching != "" && !pattern.MatchString(req.Matching) {
+		return refuse("the pattern '%s' does not match '%s', so it would not accept this finding", req.Pattern, req.Matching)
 	}
 	return nil
 }

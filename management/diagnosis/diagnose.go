@@ -98,6 +98,8 @@ func Diagnose(state *State) Report {
 	switch {
 	case problems == 0 && s.Standby.IsPassive():
 		r.Headline = newPhrase(textStandbyHealthy, Values{"lag_ms": s.standbyLag().Milliseconds()})
+	case problems == 0 && s.Monitor && s.runningNodes() < len(s.Members):
+		r.Headline = newPhrase(textHealthyWithNodeDown, Values{"running": s.runningNodes(), "nodes": len(s.Members)})
 	case problems == 0 && s.Monitor:
 		r.Headline = newPhrase(textAllHealthy, Values{"nodes": len(s.Members), "queues": s.QueueCount})
 	case problems == 0:
@@ -110,6 +112,15 @@ func Diagnose(state *State) Report {
 		r.Level, r.Headline = findings[0].Level, newPhrase(textNeedAttention, Values{"n": problems})
 	}
 	return r
+}
+
+func (s *State) runningNodes() (n int) {
+	for _, m := range s.Members {
+		if m.Alive {
+			n++
+		}
+	}
+	return n
 }
 
 // topQueues returns the queues with the most messages. Ties are ordered by rate.

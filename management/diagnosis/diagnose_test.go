@@ -122,7 +122,8 @@ func TestClusterFindings(t *testing.T) {
 			}
 		}, []string{allOK, "notice replica_lagging: node3 has 1 replica that has not caught up. $ warren ctl status -n node3"}},
 		{"a planned restart", 3, func(s *State) { s.stopNode(3, 36); s.Stopped = []string{"node3"} }, []string{
-			allOK, "notice node_down: node3 has been unreachable for 36 s." + noToleranceSuffix + " $ warren ctl await_online_nodes 3"}},
+			"ok: Nothing needs attention, but only 2 of 3 nodes are running.",
+			"notice node_down: node3 has been unreachable for 36 s." + noToleranceSuffix + " $ warren ctl await_online_nodes 3"}},
 		{"a planned restart, for a user who sees no nodes", 3, func(s *State) { s.stopNode(3, 36); s.Stopped, s.Monitor = []string{"node3"}, false }, []string{
 			"ok: All is well: 7 queues."}},
 		{"a planned restart beside a crash", 3, func(s *State) { s.stopNode(3, 36); s.stopNode(2, 3); s.Stopped = []string{"node3"} }, []string{

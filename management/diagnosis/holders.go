@@ -104,6 +104,7 @@ func (f Finding) withHolder(h *api.Holder, advice, command string) Finding {
 	}
 	if h.Tag != "" {
 		details = append(details, "consumer_tag="+h.Tag)
+		f.Values["consumer_tag"] = h.Tag
 	}
 	f.Values["connection"], f.Values["client"], f.Values["held"] = h.Connection, strings.Join(details, ", "), h.Unacked
 	return f.withAdvice(advice, command)

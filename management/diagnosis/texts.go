@@ -5,6 +5,7 @@ package diagnosis
 // Headlines. The worst finding is the headline if it concerns the cluster.
 const (
 	textAllHealthy          = "All is well: {nodes} {nodes|node|nodes}, {queues} {queues|queue|queues}."
+	textHealthyWithNodeDown = "Nothing needs attention, but only {running} of {nodes} nodes are running."
 	textQueuesHealthy       = "All is well: {queues} {queues|queue|queues}."
 	textHealthyWithWarnings = "The cluster is healthy. {n} {n|thing needs|things need} attention."
 	textNeedAttention       = "{n} {n|thing needs|things need} attention."

@@ -70,7 +70,7 @@ func TestRouteAuthorization(t *testing.T) {
 			if strings.Contains(path, "{vhost}") {
 				r.SetPathValue("vhost", "/")
 			}
-			q := &request{Request: r, ctx: t.Context(), operator: &Operator{User: mq.User{Name: "guest", Tags: []string{tag}}}}
+			q := &request{Request: r, ctx: t.Context(), respHeader: http.Header{}, operator: &Operator{User: mq.User{Name: "guest", Tags: []string{tag}}}}
 			q.applyVisibility(servicesOf(n))
 			_, err := rt.execute(q)
 			if allowed := slices.Contains(sufficientTags[rt.access&^vhostAdmins], tag) || rt.access&vhostAdmins != 0 && tag == "administrator:/"; handled != allowed || allowed != (err == nil) || err != nil && toHTTPError(err).code != http.StatusUnauthorized {

@@ -5,13 +5,16 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"warren/internal/typed"
 	"warren/management/budget"
 	"warren/management/command"
 	"warren/management/definitions"
+	"warren/management/role"
 	"warren/mq"
 )
 
@@ -92,6 +95,13 @@ func importDefinitions(q *request) (any, error) {
 		return nil, err
 	}
 
+	if query.Has("plan") && query.Get("plan") != q.describePlan(plan).ID {
+		return nil, &command.OutdatedPreview{Reason: "the plan of this import has changed since its preview"}
+	}
+	if err := q.queueChanges().CheckImport(q.ctx, plan); err != nil {
+		return nil, err
+	}
+
 	if len(plan.Updates()) > 0 {
 		q.extendTimeout(command.MoveTimeout)
 	}
@@ -101,6 +111,36 @@ func importDefinitions(q *request) (any, error) {
 		return object{"unchanged": plan.Unchanged}, nil
 	}
 	return nil, err
+}
+
+// importPlan has the lines that import_definitions --dry-run prints.
+type importPlan struct {
+	ID        string   `json:"id"` // a hash of the other fields
+	Create    []string `json:"create"`
+	Update    []string `json:"update"`
+	Skip      []string `json:"skip"`
+	EndsLogin bool     `json:"ends_login"` // the operator's password would change, or the tags would not allow the API
+}
+
+func (q *request) describePlan(plan *definitions.Plan) importPlan {
+	d := importPlan{Create: []string{}, Update: []string{}, Skip: cloneNonNil(slices.Concat(plan.Skipped, plan.Unchanged))}
+	for _, line := range plan.Changes() {
+		if rest, isNew := strings.CutPrefix(line, "Create: "); isNew {
+			d.Create = append(d.Create, rest)
+		} else {
+			d.Update = append(d.Update, strings.TrimPrefix(line, "Update: "))
+		}
+	}
+
+	if u, oldHash := plan.UserAfter(q.operator.Name); u != nil && q.operator.Rights == nil {
+		before := q.view.User(u.Name)
+		losesPassword := before != nil && u.PasswordHash != before.PasswordHash && oldHash != before.PasswordHash
+		d.EndsLogin = losesPassword || !role.HasManagementAccess(&mq.User{Tags: u.Tags})
+	}
+
+	sum := sha256.Sum256(fmt.Appendf(nil, "%#v", d))
+	d.ID = hex.EncodeToString(sum[:16])
+	return d
 }
 
 // readPlan plans the import of a definitions file from the body, or from a multipart form. If vhost is set, all
@@ -115,7 +155,7 @@ func (q *request) readPlan(vhost, links string) (*definitions.Plan, error) {
 	if err != nil || !withLinks && vhost != "" {
 		return nil, badRequest("links must be true or false, and only POST /api/definitions accepts false")
 	}
-	options := definitions.Options{VHost: cmp.Or(vhost, "/"), IntoVHost: vhost != "", SkipLinks: !withLinks}
+	options := definitions.Options{VHost: vhost, IntoVHost: vhost != "", SkipLinks: !withLinks}
 
 	if err := q.checkBoolParams("update"); err != nil {
 		return nil, err

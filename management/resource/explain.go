@@ -178,10 +178,15 @@ func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return policyPreview(changes), nil
+
+	preview := policyPreview(changes)
+	if set, isSet := op.(meta.PolicySet); isSet {
+		preview["applies_to"], preview["outranked_by"] = reachOf(q.view.Unfiltered(), set.Policy)
+	}
+	return preview, nil
 }
 
-// previewImport returns the effects of the policies in a definitions file, and of its changes of queues. It changes nothing.
+// previewImport returns the plan of an import, with the effects of its policies and of its changes of queues. It changes nothing.
 func previewImport(q *request) (any, error) {
 	plan, err := q.readPlan(q.URL.Query().Get("vhost"), "")
 	if err != nil {
@@ -194,6 +199,7 @@ func previewImport(q *request) (any, error) {
 	}
 
 	preview := policyPreview(changes)
+	preview["plan"] = q.describePlan(plan)
 	if len(updates) > 0 {
 		preview["queue_changes"] = updates
 	}

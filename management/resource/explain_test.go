@@ -17,15 +17,15 @@ func TestPolicyPreview(t *testing.T) {
 	indexBefore := n.View().Index()
 	for _, tt := range []struct{ body, want string }{
 		{`{"vhost":"/","name":"new","pattern":"^orders$","priority":1,"apply-to":"queues","definition":{"message-ttl":7}}`,
-			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"},{"after":7,"before":null,"key":"x-message-ttl"}],` +
-				`"name":"orders","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1}`},
+			`{"applies_to":1,"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"},{"after":7,"before":null,"key":"x-message-ttl"}],` +
+				`"name":"orders","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1,"outranked_by":[]}`},
 		// max-length does not apply to exchanges, and alternate-exchange does not apply to queues.
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic|amq.match)$","priority":1,"definition":{"max-length":5}}`,
-			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1}`},
+			`{"applies_to":3,"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1,"outranked_by":[]}`},
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic)$","definition":{"max-length":5,"alternate-exchange":"rest"},"priority":1}`,
-			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"},` +
-				`{"arguments":[{"after":"rest","before":null,"key":"alternate-exchange"}],"name":"amq.topic","policy_after":"new","policy_before":"","type":"exchange","vhost":"/"}],"matched":2}`},
-		{`{"vhost":"/","name":"new","pattern":"^nothing$","definition":{"message-ttl":7}}`, `{"changes":[],"matched":0}`},
+			`{"applies_to":2,"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"},` +
+				`{"arguments":[{"after":"rest","before":null,"key":"alternate-exchange"}],"name":"amq.topic","policy_after":"new","policy_before":"","type":"exchange","vhost":"/"}],"matched":2,"outranked_by":[]}`},
+		{`{"vhost":"/","name":"new","pattern":"^nothing$","definition":{"message-ttl":7}}`, `{"applies_to":0,"changes":[],"matched":0,"outranked_by":[]}`},
 		{`{"vhost":"/","name":"old","delete":true}`,
 			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"orders","policy_after":"","policy_before":"old","type":"queue","vhost":"/"},` +
 				`{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"other","policy_after":"","policy_before":"old","type":"queue","vhost":"/"}],"matched":2}`},

@@ -87,6 +87,10 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	if order.Queue != "" && !q.visibility().Queue(x.VHost, order.Queue) { // the response is the same whether or not the hidden queue exists
 		return nil, badRequest("there is no queue '%s' in vhost '%s' to move messages to", order.Queue, x.VHost)
 	}
+	if err := q.checkMoveBound(x, order); err != nil {
+		return nil, err
+	}
+
 	id, err := q.node.Moves.BeginMove(q.ctx, q.caller(), x, order)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,8 @@ package resource
 
 import (
 	"iter"
+	"maps"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/management/column"
@@ -31,8 +33,13 @@ func policyRoutes() []route {
 	}
 	remove := func(isOperator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
-			defer q.nameTrashOf(meta.TrashedByPolicy, q.PathValue("vhost"), q.PathValue("name"))
-			return q.commitRemoval(meta.PolicyClear{VHost: q.PathValue("vhost"), Name: q.PathValue("name"), Operator: isOperator})
+			op := meta.PolicyClear{VHost: q.PathValue("vhost"), Name: q.PathValue("name"), Operator: isOperator}
+			if err := q.checkPolicyBound(op); err != nil {
+				return nil, err
+			}
+
+			defer q.nameTrashOf(meta.TrashedByPolicy, op.VHost, op.Name)
+			return q.commitRemoval(op)
 		}
 	}
 	return []route{
@@ -80,8 +87,52 @@ func (q *request) putPolicy(isOperator bool) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	op := meta.PolicySet{Policy: p}
+	if err := q.checkPolicyBound(op); err != nil {
+		return nil, err
+	}
+
 	defer q.nameTrashOf(meta.TrashedByPolicy, p.VHost, p.Name)
-	return q.commitChange(meta.PolicySet{Policy: p}, q.policyFromPath(isOperator) != nil)
+	return q.commitChange(op, q.policyFromPath(isOperator) != nil)
+}
+
+// checkPolicyBound reads the latest View, because that of the request is older than its body.
+func (q *request) checkPolicyBound(op meta.Op) error {
+	if !q.removal.Bound.IsSet {
+		return nil
+	}
+	if err := q.node.Metadata.CheckChange(op); err != nil {
+		return err
+	}
+	return q.removal.Bound.CheckPolicy(q.ctx, q.node.Explainer, q.node.Metadata.View(), op)
+}
+
+// reachOf counts the queues and exchanges that a policy would apply to, and names the policies that would outrank it on others.
+func reachOf(v *meta.View, p meta.Policy) (appliesTo int, outrankedBy []string) {
+	next, _ := v.With(meta.PolicySet{Policy: p}) // the preview has reported any error
+	stored, winnerOf := next.Policy(p.VHost, p.Name), (*meta.Queue).Policy
+	if p.Operator {
+		stored, winnerOf = next.OperatorPolicy(p.VHost, p.Name), (*meta.Queue).OperatorPolicy
+	}
+
+	rivals := map[string]bool{}
+	count := func(applies, matches bool, winner *meta.Policy) {
+		if applies {
+			appliesTo++
+		} else if matches && winner != nil {
+			rivals[winner.Name] = true
+		}
+	}
+	for x := range next.EachQueue(p.VHost) {
+		count(slices.Contains(x.Policies(), stored), stored.Matches(meta.KindOf(x.Args), x.Name), winnerOf(x))
+	}
+	for x := range next.EachExchange(p.VHost) {
+		if !p.Operator && x.Name != "" {
+			count(x.Policy() == stored, stored.Matches(meta.ApplyToExchanges, x.Name), x.Policy())
+		}
+	}
+	return appliesTo, cloneNonNil(slices.Sorted(maps.Keys(rivals)))
 }
 
 func (q *request) readPolicy(b *definitions.Object, vhost, name string, isOperator bool) (meta.Policy, error) {

@@ -36,7 +36,7 @@ func (q *request) queueChanges() command.QueueChanges {
 }
 
 func changeQueue(q *request, x *meta.Queue) (any, error) {
-	if err := q.checkParameters("dry_run", "permanent"); err != nil {
+	if err := q.checkParameters("dry_run", "permanent", boundParameter); err != nil {
 		return nil, err
 	}
 	if err := q.checkBoolParams("dry_run"); err != nil {

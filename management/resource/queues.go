@@ -313,6 +313,10 @@ func deleteQueue(q *request) (any, error) {
 	if err := q.checkBoolParams("if-unused", "if-empty"); err != nil {
 		return nil, err
 	}
+	if err := q.checkQueueBound(x, true); err != nil {
+		return nil, err
+	}
+
 	op := mq.QueueDelete{Name: x.Name, IfUnused: q.boolParam("if-unused"), IfEmpty: q.boolParam("if-empty")}
 	if err := q.changeAsUser(x.VHost, op); err != nil {
 		return nil, err
@@ -323,6 +327,10 @@ func deleteQueue(q *request) (any, error) {
 }
 
 func purgeQueue(q *request, x *meta.Queue) (any, error) {
+	if err := q.checkQueueBound(x, false); err != nil {
+		return nil, err
+	}
+
 	reply, err := q.requestAsUser(x.VHost, mq.QueuePurge{Name: x.Name})
 	if err == nil && reply.Messages > 0 {
 		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), x))

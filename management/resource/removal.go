@@ -2,6 +2,7 @@ package resource
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"warren/fsm/meta"
@@ -9,11 +10,30 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
+	"warren/mq/format"
 )
 
-// beginRemoval applies the parameter permanent to all that a request removes. It precedes every change, so that no route
-// can overlook the parameter.
-func (q *request) beginRemoval() error {
+// boundParameter limits what a request removes; see command.Bound.
+const boundParameter = "max_removed"
+
+// boundedRoutes are those that honour boundParameter. The others refuse it.
+var boundedRoutes = []string{
+	"PUT /api/policies/{vhost}/{name}",
+	"DELETE /api/policies/{vhost}/{name}",
+	"PUT /api/operator-policies/{vhost}/{name}",
+	"DELETE /api/operator-policies/{vhost}/{name}",
+	"POST /api/definitions",
+	"POST /api/definitions/{vhost}",
+	"DELETE /api/queues/{vhost}/{queue}",
+	"DELETE /api/queues/{vhost}/{queue}/contents",
+	"POST /api/warren/queues/{vhost}/{queue}/change",
+	"POST /api/warren/queues/{vhost}/{queue}/moves",
+	"DELETE /api/warren/trash",
+}
+
+// beginRemoval applies the parameters permanent and max_removed to all that a request removes. It precedes every change, so
+// that no route can overlook them.
+func (q *request) beginRemoval(rt *route) error {
 	if isRead(q.Request) {
 		return nil
 	}
@@ -24,7 +44,50 @@ func (q *request) beginRemoval() error {
 	}
 	q.removal = command.NewRemoval(q.view.Unfiltered(), q.operator.Name, permanent)
 	q.ctx = mq.WithDisposal(q.ctx, q.removal.Disposal)
-	return nil
+
+	switch query := q.URL.Query(); {
+	case !query.Has(boundParameter):
+	case slices.Contains(boundedRoutes, rt.pattern):
+		q.removal.Bound, err = command.ParseBound(boundParameter, query.Get(boundParameter))
+	default:
+		err = badRequest("this route has no query parameter '%s'", boundParameter)
+	}
+	return err
+}
+
+// checkQueueBound counts what a purge or, with all, a deletion would remove from a queue.
+func (q *request) checkQueueBound(x *meta.Queue, all bool) error {
+	if !q.removal.Bound.IsSet {
+		return nil
+	}
+	if x.IsStream() {
+		return badRequest("%s does not apply to streams", boundParameter)
+	}
+
+	status := q.node.Queues.QueueStatuses(q.ctx, []*meta.Queue{x})[0]
+	if all && status.Ready >= 0 {
+		return q.removal.Bound.Check(status.Ready+status.Unacked, "messages")
+	}
+	return q.removal.Bound.Check(status.Ready, "messages")
+}
+
+// checkMoveBound counts the ready messages that a move selects.
+func (q *request) checkMoveBound(x *meta.Queue, order api.MoveOrder) error {
+	switch {
+	case !q.removal.Bound.IsSet:
+		return nil
+	case order.Positions != nil || order.DeadLetters != nil:
+		return badRequest("%s cannot be combined with 'messages' or 'dead_letters', which name their messages", boundParameter)
+	case order.Search == "" && order.Header == format.HeaderMatch{}:
+		return q.checkQueueBound(x, false)
+	}
+
+	const anyHeader = "x-counted" // without values to list, all matches are among the others
+	matches, err := q.node.Messages.Tally(q.ctx, q.caller(), x, api.Tally{By: anyHeader, Search: order.Search, Header: order.Header})
+	if err != nil {
+		return err
+	}
+	return q.removal.Bound.Check(int64(matches.Others.Ready), "messages")
 }
 
 // parsePermanent refuses what it cannot read, because the caller would believe that the data is erased.

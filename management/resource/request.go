@@ -229,10 +229,10 @@ func (rt *route) execute(q *request) (any, error) {
 	if user := q.PathValue("user"); rt.access&vhostAdmins != 0 && !isRead(q.Request) && !q.mayChange(user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator; only a user with the tag administrator can change that user's permissions")
 	}
-	if err := cmp.Or(q.checkRole(rt), q.checkVHost(rt), q.beginRemoval()); err != nil {
+	if err := cmp.Or(q.checkRole(rt), q.checkVHost(rt), q.beginRemoval(rt)); err != nil {
 		return nil, err
 	}
-	v, err := rt.handle(q)
+	v, err := rt.handleWithConditions(q)
 	if err == nil {
 		err = q.visibility().Err()
 	}
@@ -311,9 +311,12 @@ func toHTTPError(err error) *httpError {
 	var httpErr *httpError
 	var mqErr *mq.Error
 	var apiErr *api.Error
+	var outdated *command.OutdatedPreview
 	switch {
 	case errors.As(err, &httpErr):
 		return httpErr
+	case errors.As(err, &outdated):
+		return &httpError{http.StatusConflict, "outdated_preview", outdated.Error()}
 	case errors.As(err, &mqErr) && (mqErr.Code == mq.AccessRefused || mqErr.Code == mq.NotAllowed):
 		return &httpError{http.StatusUnauthorized, "not_authorised", mqErr.Text}
 	case errors.As(err, &mqErr) && mqErr.Code == mq.NotFound:

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"net/url"
@@ -62,9 +63,17 @@ func emptyTrash(q *request) (any, error) {
 	}
 
 	query, err := url.ParseQuery(q.URL.RawQuery)
+	query.Del(boundParameter)
 	namesOneVHost := slices.Equal(slices.Collect(maps.Keys(query)), []string{"vhost"}) && len(query["vhost"]) == 1 && query.Get("vhost") != ""
 	if err != nil || len(query) > 0 && !namesOneVHost {
 		return nil, badRequest("the only parameter is vhost, with the name of one vhost: omit it to erase the entries of all")
+	}
+
+	if q.removal.Bound.IsSet {
+		list, err := q.node.Trash.List(q.ctx, q.caller(), query.Get("vhost"), 1)
+		if err := cmp.Or(err, q.removal.Bound.Check(int64(list.Total), "entries")); err != nil {
+			return nil, err
+		}
 	}
 
 	_, err = q.node.Trash.Empty(q.ctx, q.caller(), query.Get("vhost"))

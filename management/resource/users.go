@@ -3,6 +3,9 @@ package resource
 import (
 	"cmp"
 	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/management/column"
@@ -132,7 +135,33 @@ func putUser(q *request, b *definitions.Object) (any, error) {
 	if err := cmp.Or(b.Err(), err); err != nil {
 		return nil, err
 	}
-	return q.commitChange(u, existing != nil)
+	if existing != nil || !b.Has("permissions") {
+		return q.commitChange(u, existing != nil)
+	}
+
+	permissions, err := q.firstPermissions(name, b.JSON("permissions"))
+	if err != nil {
+		return nil, err
+	}
+	_, err = q.node.Metadata.AdministerAll(q.ctx, append([]meta.Op{u}, permissions...)) // validates all before it commits any
+	return createdResponse{}, err
+}
+
+// firstPermissions reads the permissions that a new user is created with.
+func (q *request) firstPermissions(user, text string) (ops []meta.Op, err error) {
+	var byVHost map[string]struct{ Configure, Write, Read string }
+	if err := json.Unmarshal([]byte(text), &byVHost); err != nil {
+		return nil, badRequest(`'permissions' must have the form {"VHOST": {"configure": "…", "write": "…", "read": "…"}}`)
+	}
+
+	for _, vhost := range slices.Sorted(maps.Keys(byVHost)) {
+		if q.view.VHost(vhost) == nil {
+			return nil, badRequest("there is no vhost '%s'", vhost)
+		}
+		p := byVHost[vhost]
+		ops = append(ops, meta.PermissionSet{User: user, VHost: vhost, Configure: p.Configure, Write: p.Write, Read: p.Read})
+	}
+	return ops, nil
 }
 
 // passwordFromBody returns the password to store for a user. If a new user has no password, the validator must accept

@@ -1,7 +1,6 @@
 package resource
 
 import (
-	"net/http"
 	"slices"
 
 	"warren/fsm/meta"
@@ -81,6 +80,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	old := q.view.VHost(name)
 	h := meta.VHostPut{Name: name, Description: b.Text("description"), Tags: b.List("tags"), DefaultQueueType: b.Text("default_queue_type")}
 	tracing := b.Flag("tracing")
+	grantsCreator := !b.Has("grant_creator") || b.Flag("grant_creator")
 	if old != nil {
 		if !b.Has("description") {
 			h.Description = old.Description
@@ -105,7 +105,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	if err == nil && b.Has("tracing") && tracing != q.view.Tracing(name) {
 		_, err = q.node.Metadata.Administer(q.ctx, meta.TracingSet{VHost: name, On: tracing})
 	}
-	if err == nil && old == nil && q.operator.Rights == nil { // an internal user gets full permissions on a vhost that it creates
+	if err == nil && old == nil && grantsCreator && q.operator.Rights == nil { // an internal user gets full permissions on a vhost that it creates
 		_, err = q.node.Metadata.Administer(q.ctx, meta.PermissionSet{User: q.operator.Name, VHost: name, Configure: ".*", Write: ".*", Read: ".*"})
 	}
 	return v, err
@@ -113,7 +113,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 
 func deleteVHost(q *request, h *meta.VHost) (any, error) {
 	if h.Protected() {
-		return nil, &httpError{http.StatusPreconditionFailed, "precondition_failed", "Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion"}
+		return nil, preconditionFailed("Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion")
 	}
 	defer q.nameTrashOf(meta.TrashedVHost, h.Name, h.Name)
 	return q.commitRemoval(meta.VHostDelete{Name: h.Name})

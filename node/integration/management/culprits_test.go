@@ -32,6 +32,10 @@ func wantCulprit(r *nodetest.Node, queue, advice string, ch *amqp091.Channel) {
 	if i < 0 || !strings.HasPrefix(all[i].Command, "warren ctl close_connection '") {
 		r.T.Fatalf("no finding about %s has %q and closes a connection: %+v", queue, advice, all)
 	}
+	if tag, isNamed := all[i].Values["consumer_tag"].(string); isNamed != strings.Contains(all[i].Advice, "consumer_tag="+tag) {
+		r.T.Errorf("the values %v do not name the consumer of the advice %q", all[i].Values, all[i].Advice)
+	}
+
 	_, err := r.RunCtl("close_connection", nil, strings.Split(all[i].Command, "'")[1], "test")
 	nodetest.MustSucceed(r.T, err)
 	testwait.For(r.T, "the end of the culprit's connection", ch.IsClosed)

@@ -163,8 +163,12 @@ func TestHistoryHonoursPermissions(t *testing.T) {
 			}
 		}
 		expectNames("GET", "timeline", "", "readable writable")
-		expectNames("GET", "find-message?id=id", "", "readable")
-		expectNames("POST", "control", `{"verb":"find_message","vhost":"/","args":["id"]}`, "readable")
+		expectNames("GET", "find-message?id=id", "", "readable writable")
+		expectNames("POST", "control", `{"verb":"find_message","vhost":"/","args":["id"]}`, "readable writable")
+		_, response := n.RequestAs("ann", "GET", "/api/warren/find-message?id=id", "")
+		if matches, caveats, _ := strings.Cut(response, `"caveats"`); strings.Contains(matches, "writable") || !strings.Contains(caveats, "lack the read permission: writable") {
+			t.Errorf("find-message = %s, want writable only as a queue that was not searched", response)
+		}
 
 		n.ExpectCtl("", "delete_vhost", "/")
 		n.ExpectCtl("", "add_vhost", "/")
