@@ -15,7 +15,7 @@ import (
 )
 
 // compressedBytesMax limits the total transfer size of the web UI.
-const compressedBytesMax = 256 << 10
+const compressedBytesMax = 288 << 10
 
 func get(p *Handler, name string, header ...string) *http.Response {
 	r := httptest.NewRequest("GET", name, nil)

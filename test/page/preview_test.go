@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 type object = map[string]any
@@ -97,12 +98,13 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	delayedKeysEqual := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
 	b.waitUntil(delayedKeysEqual + "'first,second,third'")
 	b.click("Send now") // clicks the button in the first row
+	b.clickSelector(".ask button.main:enabled")
 	b.waitForText("Sent the message")
 	b.waitUntil(delayedKeysEqual + "'second,third'")
-	b.click("Drop")
-	b.waitForText("The message will be deleted without being routed.")
-	b.click("Drop")
-	b.waitForText("Dropped the message")
+	b.click("Cancel message")
+	b.waitForText("The message will be deleted without being delivered.")
+	b.click("Cancel message")
+	b.waitForText("Cancelled the message")
 	b.waitUntil(delayedKeysEqual + "'third'")
 	b.click("Undo")
 	b.waitForText("Undone. 1 message was returned.")
@@ -134,9 +136,10 @@ func TestImportShowsItsDamageFirst(t *testing.T) {
 		x.files = choice.files;
 		x.dispatchEvent(new Event('change'));
 		x.form.requestSubmit();`)
-	b.waitForText("Nothing was imported yet.")
 	b.waitForText("Messages that would be removed: 3 deleted at once.")
 	b.waitForText("Queue orders would lose the dead-letter exchange of policy letters, because policy small takes precedence.")
+
+	client.Guest(n.HTTP()).Want(t, 404, "GET", "/api/policies/%2F/small", nil)
 
 	b.click("Upload definitions")
 	b.waitForText("Imported staging.json")

@@ -35,7 +35,7 @@ func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	b.click("Add queue")
 	b.fillField("name", xssName)
 	b.click("Add queue")
-	b.waitForText("Queue " + xssName + " already exists.")
+	b.waitForText("Queue '" + xssName + "' in vhost '/' already exists.")
 
 	b.visit("#/" + queue + "?tab=removals")
 	const rows = `[...document.querySelectorAll('.removals tbody tr')].map((r) => [...r.cells].map((x) => x.innerText)).join(';')`

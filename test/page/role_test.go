@@ -114,9 +114,9 @@ func TestVHostAdministrator(t *testing.T) {
 	b.fillField("password", "eve")
 	b.selectOption("tags", "administrator:")
 	b.selectOption("of", "shop")
-	b.waitForText("Grant all permissions in virtual host shop")
+	b.selectOption("access", "all")
 	b.click("Add user")
-	b.waitForText("Added eve.")
+	b.waitForText("Added eve, with permissions in shop.")
 
 	b = openBrowser(t, exe)
 	b.login(n, "eve", "eve")

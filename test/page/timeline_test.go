@@ -90,6 +90,6 @@ func TestAcceptFinding(t *testing.T) {
 	b.waitForText("No incidents in the last 24 hours.")
 	b.checkAccessibility("#/")
 
-	b.clickSelector(".acceptances tbody tr:last-child button")
+	b.clickSelector(".acceptances tbody tr:last-child .does button:enabled")
 	b.waitUntil(query("h1.sentence.amber"))
 }

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { get } from './api.js';
-import { form } from './form.js';
+import { form, usualVHost } from './form.js';
 import { small } from './table.js';
 import { t } from './texts.js';
 
@@ -22,7 +22,7 @@ export function mayDo(c, user) {
 			open: t('Check permissions'),
 			always: true,
 			silent: true,
-			values: { vhost: c.query.vhost ?? c.vhosts[0]?.name },
+			values: { vhost: usualVHost(c) },
 			fields: [
 				{ name: 'vhost', label: t('Virtual host'), kind: 'choice', options: c.vhosts.map((x) => [x.name, x.name]) },
 				{ name: 'name', label: t('Queue or exchange'), needed: true, help: t('It does not have to exist') },

@@ -12,6 +12,10 @@ export class Refusal extends Error {
 		super(reason);
 		this.status = status;
 		this.body = body;
+		/** Of the request, below /api/. */
+		this.path = '';
+		/** Whether the request was a change that may have been made all the same. */
+		this.isUnsure = false;
 	}
 }
 
@@ -24,7 +28,7 @@ const movePatienceMs = 3600_000;
 /** @param {string} path @param {any} body */
 function patienceFor(path, body) {
 	const movesQueue = /^warren\/queues\/.*\/change(\?|$)/.test(path) && body?.durable && !body.dry_run;
-	return movesQueue ? movePatienceMs : patienceMs;
+	return movesQueue || /^definitions.*update=true/.test(path) ? movePatienceMs : patienceMs;
 }
 
 /**
@@ -69,6 +73,34 @@ export const ask = async (method, path, body, headers) => (await askWithHeaders(
 
 /** Like ask, with the headers of the response. @param {string} method @param {string} path @param {any} [body] @param {Record<string, string>} [headers] */
 export async function askWithHeaders(method, path, body, headers) {
+	// The PUT of RabbitMQ's API replaces. Here it only adds, unless it names the version that it replaces.
+	const adds = method === 'PUT' && !path.startsWith('warren/') && !headers?.['If-Match'];
+	try {
+		return await exchange(method, path, body, adds ? { ...headers, 'If-None-Match': '*' } : headers);
+	} catch (e) {
+		if (e instanceof Refusal) Object.assign(e, { path, isUnsure: method !== 'GET' && [0, 503].includes(e.status) });
+		throw e;
+	}
+}
+
+/** A POST that changes nothing, such as a preview. @param {string} path @param {any} body */
+export const consult = (path, body) => ask('POST', path, body).catch((e) => Promise.reject(Object.assign(e, { isUnsure: false })));
+
+/** The header with which a change is made only while an object has a version. @param {string | null} tag its ETag */
+export const ifMatch = (tag) => ({ 'If-Match': tag ?? '""' });
+
+/** Reads an object, and the condition under which a change of it overwrites nothing. @param {string} path */
+export async function readForChange(path) {
+	const { value, headers } = await askWithHeaders('GET', path, undefined, {});
+	return { value, condition: ifMatch(headers.get('ETag')) };
+}
+
+/** Like readForChange, for an object that the change may also create. @param {string} path */
+export const readIfPresent = (path) =>
+	readForChange(path).catch((e) => (e instanceof Refusal && e.status === 404 ? { value: null, condition: {} } : Promise.reject(e)));
+
+/** @param {string} method @param {string} path @param {any} [body] @param {Record<string, string>} [headers] */
+async function exchange(method, path, body, headers) {
 	const shared = method === 'GET' && !headers;
 	const request = (shared && pending.get(path)) || send(method, path, body, headers);
 	if (shared) pending.set(path, request);
@@ -93,6 +125,7 @@ async function send(method, path, body, headers) {
 	try {
 		const response = await fetch(`api/${path}`, {
 			method,
+			cache: 'no-store', // an ETag does not cover the statistics of its object
 			headers: {
 				'Warren-Page': location.protocol,
 				'Warren-Path': browsersPath(path),
@@ -118,16 +151,18 @@ function parsed(text) {
 }
 
 /**
- * Reads something.
  * @param {string} path
- * @param {Record<string, string | number | boolean | null | undefined>} [query] what is empty is left out
+ * @param {Record<string, string | number | boolean | null | undefined>} query what is empty is left out
  */
-export function get(path, query = {}) {
+export function withQuery(path, query) {
 	const q = new URLSearchParams();
 	for (const [name, value] of Object.entries(query)) if (value || value === 0) q.set(name, String(value));
 	const text = q.toString();
-	return ask('GET', text ? `${path}?${text}` : path);
+	return text ? `${path}${path.includes('?') ? '&' : '?'}${text}` : path;
 }
+
+/** Reads something. @param {string} path @param {Parameters<typeof withQuery>[1]} [query] */
+export const get = (path, query = {}) => ask('GET', withQuery(path, query));
 
 /**
  * Reads something that not every user may see, or not every build has: null then.

@@ -1,18 +1,20 @@
 // The page: opens the view of the address, loads its data every few seconds while the tab is
 // visible, and draws it.
 
-import { draw, visible } from './dom.js';
+import { draw, h, visible } from './dom.js';
 import { ask, lastResponse, maybe, Refusal } from './api.js';
 import { go, here, link } from './address.js';
 import { announce } from './announcement.js';
 import { forget, known, recover, refresh, watch } from './cluster.js';
+import { withdrawQuestions } from './consent.js';
+import { switchForm } from './form.js';
 import { frame, tick } from './frame.js';
 import { diagnose } from './health.js';
 import { belongTo, restore } from './lastknown.js';
-import { login, outcome, unavailable } from './login.js';
+import { farewell, login, outcome, sayFarewell, unavailable } from './login.js';
 import { notFound, unloaded } from './missing.js';
 import { refreshSources } from './sources.js';
-import { speak, language } from './texts.js';
+import { language, speak, t } from './texts.js';
 import { fileOf, redirect } from './views.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -30,6 +32,7 @@ import { fileOf, redirect } from './views.js';
  * @property {import('./health.js').Diagnosis | null} diagnosis the latest one
  * @property {boolean} silent whether the page's own node has stopped responding
  * @property {boolean} paused whether the user has paused updates
+ * @property {boolean} loading whether the data on the screen is for other parameters than those in the address
  * @property {Record<string, any>} state the view's own, kept while it is open
  * @property {Record<string, any>} acts the outcomes of actions, see action.js
  * @property {Record<string, any>} forms the contents of forms, see form.js
@@ -80,6 +83,9 @@ const updates = { paused: false, timer: 0, startedAt: 0, silentSince: 0 };
 
 const page = /** @type {HTMLElement} */ (document.getElementById('page'));
 
+/** The parameters that select data. Opening a form selects none. @param {Record<string, string>} query */
+const selectionOf = (query) => JSON.stringify(Object.entries(query).filter(([name]) => name !== 'open').sort());
+
 /** @param {Context['user']} whose @param {import('./address.js').Place} place @returns {Context} */
 function context(whose, { path, query }) {
 	return {
@@ -103,6 +109,9 @@ function context(whose, { path, query }) {
 		},
 		get paused() {
 			return updates.paused;
+		},
+		get loading() {
+			return shown?.c === this && shown.loadedFor !== selectionOf(this.query);
 		},
 		state: { place: JSON.stringify(path) },
 		acts: {},
@@ -131,6 +140,8 @@ async function navigate() {
 	const same = [wanted, shown].find((x) => x?.c.state.place === JSON.stringify(path));
 	page.dataset.loading = same && same === shown ? 'data' : 'view';
 	if (same) {
+		if (selectionOf(query) !== selectionOf(same.c.query)) withdrawQuestions(same.c);
+		if (same.c.query.open !== query.open) switchForm(same.c, query.open);
 		same.c.query = query;
 		want(same);
 	} else {
@@ -172,12 +183,15 @@ async function load(changed = false) {
 	await settle();
 	const loggedOut = error instanceof Refusal && error.status === 401 && !(await maybe('whoami').catch(() => true));
 	if (mine !== latest.load) return;
-	if (loggedOut) return begin();
+	if (loggedOut) {
+		sayFarewell(farewell() || t('Your session has ended. Log in again.'));
+		return begin();
+	}
 	const silent = error instanceof Refusal && error.status === 0;
 	updates.silentSince = silent ? updates.silentSince || updates.startedAt : 0;
 	updates.startedAt = 0;
 	const loaded = error ? error.kept : { data, at: Date.now() };
-	Object.assign(open, { error: silent ? null : error }, loaded && { data: loaded.data, loadedAt: loaded.at, loadedFor: JSON.stringify(open.c.query) });
+	Object.assign(open, { error: silent ? null : error }, loaded && { data: loaded.data, loadedAt: loaded.at, loadedFor: selectionOf(open.c.query) });
 	delete page.dataset.loading;
 	schedule();
 	present(open);
@@ -228,7 +242,17 @@ function everySecond() {
 
 async function logOut() {
 	belongTo(null);
-	await ask('DELETE', 'warren/session');
+	sayFarewell('');
+	try {
+		await ask('DELETE', 'warren/session');
+	} catch (e) {
+		if (e instanceof Refusal && e.status === 503) {
+			sayFarewell(t('This browser is logged out, but a copy of its cookie may still work: {reason}', { reason: e.message }));
+		} else {
+			announce(() => h('p.notice.bad', { role: 'alert' }, t('The logout has failed, so your session may still be valid. Try again when the node responds.')));
+			return show();
+		}
+	}
 	begin();
 }
 
@@ -261,11 +285,12 @@ async function begin() {
 	}
 	belongTo(user);
 	if (user) {
+		sayFarewell('');
 		navigate();
 		return;
 	}
 	const ways = (await maybe('warren/session').catch(() => null)) ?? { password: true };
-	const state = { ways, bad: outcome() };
+	const state = { ways, bad: outcome() || farewell() };
 	const redraw = () => {
 		if (!user) draw(page, login(state, redraw, begin));
 	};

@@ -1,6 +1,6 @@
 // What the arguments of queues and exchanges, and the keys of policies, mean.
 
-import { bytes, duration, exact } from './format.js';
+import { exact, exactBytes, exactDuration } from './format.js';
 import { rows } from './queuearguments.js';
 import { t } from './texts.js';
 
@@ -39,13 +39,13 @@ export const declaredOf = (q) =>
 export function valueOf(key, given) {
 	const value = inEffect(key, given);
 	if (typeof value !== 'number') return typeof value === 'string' ? value : JSON.stringify(value);
-	if (/ttl|expires|timeout|retry-m/.test(key)) return duration(value) + (value % 1000 ? ` (${exact(value)} ms)` : '');
-	return key.endsWith('bytes') ? bytes(value) : exact(value);
+	if (/ttl|expires|timeout|retry-m(in|ax)/.test(key)) return exactDuration(value);
+	return key.endsWith('bytes') ? exactBytes(value) : exact(value);
 }
 
 /** @param {Obj} all the effective settings of a stream */
 function retention(all) {
-	const limits = [all['max-age'], all['max-length-bytes'] !== undefined && bytes(all['max-length-bytes'])].filter(Boolean).join(t(' or '));
+	const limits = [all['max-age'], all['max-length-bytes'] !== undefined && exactBytes(all['max-length-bytes'])].filter(Boolean).join(t(' or '));
 	return limits ? t('removes old segments beyond {limits}', { limits }) : t('keeps all messages');
 }
 
@@ -61,7 +61,7 @@ export function inWords(q) {
 	if (q.type === 'stream') return [t('stream'), ...out, retention(all)];
 	const limits = [
 		all['max-length'] !== undefined && exact(all['max-length']),
-		all['max-length-bytes'] !== undefined && bytes(all['max-length-bytes']),
+		all['max-length-bytes'] !== undefined && exactBytes(all['max-length-bytes']),
 	]
 		.filter(Boolean)
 		.join(t(' or '));
@@ -71,8 +71,8 @@ export function inWords(q) {
 				? t('max length {limits}, then rejects publishes', { limits })
 				: t('max length {limits}, then drops the oldest messages', { limits }),
 		);
-	if (all['message-ttl'] !== undefined) out.push(t('messages expire after {time}', { time: duration(all['message-ttl']) }));
-	if (all.expires !== undefined) out.push(t('expires after {time} unused', { time: duration(all.expires) }));
+	if (all['message-ttl'] !== undefined) out.push(t('messages expire after {time}', { time: exactDuration(all['message-ttl']) }));
+	if (all.expires !== undefined) out.push(t('expires after {time} unused', { time: exactDuration(all.expires) }));
 	if (all['max-priority'] !== undefined) out.push(t('max priority {n}', { n: all['max-priority'] }));
 	if (all['max-delivery-rate'] !== undefined) out.push(t('at most {n} deliveries per second', { n: exact(all['max-delivery-rate']) }));
 	if (all['group-header']) out.push(t('ordered by the key in the header "{name}"', { name: all['group-header'] }));

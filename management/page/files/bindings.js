@@ -1,10 +1,13 @@
 // Bindings, as queues and exchanges show them.
 
 import { h } from './dom.js';
-import { ask, at } from './api.js';
+import { ask, at, get } from './api.js';
 import { action } from './action.js';
 import { link } from './address.js';
-import { argumentsOf } from './form.js';
+import { differingKeys } from './draft.js';
+import { argumentsOf, rowsOf } from './fields.js';
+import { editButton, form } from './form.js';
+import { why } from './refusal.js';
 import { small } from './table.js';
 import { t } from './texts.js';
 
@@ -20,8 +23,27 @@ const end = (vhost, name, kind) =>
 		? h('a', { href: link(['queues', vhost, name]) }, name)
 		: h('a', { href: link(['exchanges', vhost, named(name)]) }, name || t('(default exchange)'));
 
+/** The path of the bindings between the ends of one. @param {Obj} b */
+const endsPath = (b) => at`bindings/${b.vhost}/e/${named(b.source)}/${b.destination_type === 'queue' ? 'q' : 'e'}/${b.destination}`;
+
+/** @param {Obj} b */
+const pathOf = (b) => endsPath(b) + at`/${b.properties_key}`;
+
 /** @param {Context} c @param {Obj[]} all @param {'source' | 'destination'} other the end to show */
-export function bindingRows(c, all, other) {
+export const bindingRows = (c, all, other) => [bindingTable(c, all, other), all.map((b) => form(c, editForm(b)))];
+
+/** @param {Context} c @param {Obj} b */
+const unbinding = (c, b) =>
+	action(c, {
+		key: `unbind ${pathOf(b)}`,
+		label: t('Unbind'),
+		quiet: true,
+		loses: t('This binding will stop routing messages.'),
+		run: () => ask('DELETE', pathOf(b)),
+	});
+
+/** @param {Context} c @param {Obj[]} all @param {'source' | 'destination'} other */
+function bindingTable(c, all, other) {
 	return small(
 		[other === 'source' ? t('From') : t('To'), t('Routing key'), t('Arguments'), ''],
 		all.map((b) => [
@@ -40,20 +62,7 @@ export function bindingRows(c, all, other) {
 						.map(([k, v]) => `${k}: ${JSON.stringify(v)}`)
 						.join(', '),
 				),
-			b.source === ''
-				? h('span.muted', null, t('default binding'))
-				: action(c, {
-						key: `unbind ${b.source} ${b.destination} ${b.properties_key}`,
-						label: t('Unbind'),
-						quiet: true,
-						loses: t('This binding will stop routing messages.'),
-						run: async () => {
-							await ask(
-								'DELETE',
-								at`bindings/${b.vhost}/e/${named(b.source)}/${b.destination_type === 'queue' ? 'q' : 'e'}/${b.destination}/${b.properties_key}`,
-							);
-						},
-					}),
+			b.source === '' ? h('span.muted', null, t('default binding')) : h('span.buttons', null, editButton(c, `edit ${pathOf(b)}`), unbinding(c, b)),
 		]),
 		t('There are no bindings.'),
 	);
@@ -76,7 +85,7 @@ export function bindingForm(vhost, { queue, exchange }) {
 				: { name: 'destination', label: t('To'), needed: true },
 			...(queue === undefined
 				? [
-						/** @type {import('./form.js').Field} */ ({
+						/** @type {import('./fields.js').Field} */ ({
 							name: 'kind',
 							label: t('Destination type'),
 							kind: 'choice',
@@ -87,22 +96,43 @@ export function bindingForm(vhost, { queue, exchange }) {
 						}),
 					]
 				: []),
-			{ name: 'key', label: t('Routing key'), help: t('On a topic exchange, * matches one word and # matches zero or more.') },
-			{
-				name: 'arguments',
-				label: t('Arguments'),
-				kind: 'arguments',
-				known: [['x-match', 'string', t('For headers exchanges: all or any')]],
-			},
+			...matchFields(),
 		],
 		run: async (v) => {
-			const source = named(exchange ?? v.source);
-			const to = queue ?? v.destination;
-			await ask('POST', at`bindings/${vhost}/e/${source}/${queue !== undefined || v.kind === 'queue' ? 'q' : 'e'}/${to}`, {
-				routing_key: v.key ?? '',
-				arguments: argumentsOf(v.arguments),
-			});
-			return t('Added a binding to {to}.', { to });
+			const destination = queue ?? v.destination;
+			await bind({ vhost, source: exchange ?? v.source, destination, destination_type: v.kind }, v);
+			return t('Added a binding to {to}.', { to: destination });
 		},
 	};
 }
+
+/** @returns {import('./fields.js').Field[]} */
+const matchFields = () => [
+	{ name: 'key', label: t('Routing key'), help: t('On a topic exchange, * matches one word and # matches zero or more.') },
+	{ name: 'arguments', label: t('Arguments'), kind: 'arguments', known: [['x-match', 'string', t('For headers exchanges: all or any')]] },
+];
+
+/** @param {Obj} ends @param {Obj} v the values of a form */
+async function bind(ends, v) {
+	const wanted = { routing_key: v.key ?? '', arguments: argumentsOf(v.arguments) };
+	const isWanted = (/** @type {Obj} */ b) => b.routing_key === wanted.routing_key && !differingKeys(rowsOf(b.arguments), rowsOf(wanted.arguments)).length;
+	if ((await get(endsPath(ends))).some(isWanted)) throw new Error(t('This binding already exists.'));
+	await ask('POST', endsPath(ends), wanted);
+}
+
+/** @param {Obj} b */
+const valuesOf = (b) => ({ key: b.routing_key, arguments: rowsOf(b.arguments) });
+
+/** A binding cannot change. The new one comes first, so that no message finds neither. @param {Obj} b @returns {import('./form.js').Form} */
+const editForm = (b) => ({
+	key: `edit ${pathOf(b)}`,
+	open: t('Replace binding'),
+	silent: true,
+	values: valuesOf(b),
+	fields: matchFields(),
+	reread: async () => ({ values: valuesOf(await get(pathOf(b))), condition: {} }),
+	run: async (v) => {
+		await bind(b, v);
+		await ask('DELETE', pathOf(b)).catch((e) => Promise.reject(new Error(t('The new binding exists, but the old one may too: {reason}', { reason: why(e) }))));
+	},
+});

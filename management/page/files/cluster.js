@@ -74,7 +74,7 @@ async function readVHosts(c, into) {
 	const kept = facts();
 	const ofSome = !c.may('administrator') && c.user.tags.some((tag) => tag.startsWith(ofVHost));
 	const [vhosts, administrators] = await Promise.all([
-		get('vhosts', { columns: 'name', disable_stats: true }),
+		get('vhosts', { columns: 'name,out_of_reach', disable_stats: true }),
 		ofSome ? maybe('warren/administrators') : null,
 	]);
 	Object.assign(into, { vhosts, administrators: administrators ?? [], vhostsAt: Date.now() });

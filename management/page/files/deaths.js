@@ -1,6 +1,6 @@
 // The x-death header in words. A publisher can write that header, so an entry can have any form.
 
-import { moment } from './format.js';
+import { moment, zonedMoment } from './format.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */
@@ -37,7 +37,7 @@ export const timeOf = (seconds) => (typeof seconds === 'number' ? moment(seconds
 
 /** @param {Obj} d an entry */
 export function deathSentence(d) {
-	const v = { queue: d.queue, time: timeOf(d.time), reason: reasonName(d.reason), n: d.count };
+	const v = { queue: d.queue, time: typeof d.time === 'number' ? zonedMoment(d.time * 1000) : '–', reason: reasonName(d.reason), n: d.count };
 	const sentences = new Map([
 		['rejected', t('Rejected by a consumer of {queue} at {time}.', v)],
 		['expired', t('Expired in {queue} at {time}.', v)],

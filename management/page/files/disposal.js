@@ -2,17 +2,22 @@
 // bypass it, and offers the undo afterwards.
 
 import { h } from './dom.js';
-import { askWithHeaders, get } from './api.js';
+import { askWithHeaders, get, withQuery } from './api.js';
 import { action } from './action.js';
 import { announce } from './announcement.js';
-import { duration } from './format.js';
+import { exactDuration } from './format.js';
 import { t } from './texts.js';
 import { offerUndo } from './undo.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
-/** @typedef {(method: string, path: string, body?: any) => Promise<any>} Send like ask */
+/** @typedef {import('./consent.js').Consent} Choice */
+
+/**
+ * Like ask. shown is the number of messages that the user was told it removes; the node refuses to remove more.
+ * @typedef {(method: string, path: string, body?: any, options?: {shown?: number, condition?: Record<string, string>}) => Promise<any>} Send
+ */
 
 /**
  * What the trash keeps of a removal, while it is on.
@@ -22,13 +27,6 @@ import { offerUndo } from './undo.js';
  * @property {boolean} [ofPolicy] it keeps only the messages that a limit drops
  * @property {boolean} [ofChange] it keeps the messages that the change of a queue drops
  * @property {boolean} [gradual] the removal continues after the response
- */
-
-/**
- * The state of one confirmation.
- * @typedef {object} Choice
- * @property {boolean} [permanent]
- * @property {{ms?: number, failed?: boolean}} [retention]
  */
 
 /**
@@ -51,15 +49,18 @@ export const keepingOfExchanges = (exchanges) => keepingOf(exchanges, t('The tra
 /**
  * An action that removes something. Its run must make its destructive requests with the function that it gets.
  * @param {Context} c
- * @param {Keeping | null} keeping null for a change of policies that is not expected to drop messages
- * @param {Omit<import('./action.js').Deed, 'run'> & {run: (send: Send) => Promise<string | void>}} d
+ * @param {Keeping | ((found: Obj) => Keeping | null)} keeping a function takes the preview, and returns null if no message is dropped
+ * @param {Omit<import('./action.js').Deed, 'run'> & {run: (send: Send, found: Obj) => Promise<string | void>}} d
  */
 export function removal(c, keeping, d) {
-	const question = c.acts[d.key]?.stage === 'ask' ? c.acts[d.key] : {};
+	const keepingIn = (/** @type {Choice} */ { found }) => (typeof keeping !== 'function' ? keeping : found ? keeping(found) : null);
 	return action(c, {
 		...d,
-		aside: question.stage && keeping && disposalChoice(c, keeping, question),
-		run: () => dispose(c, keeping, question, d.run),
+		aside: (choice) => {
+			const kept = keepingIn(choice);
+			return kept && disposalChoice(c, kept, choice);
+		},
+		run: (choice) => dispose(c, keepingIn(choice), choice, (send) => d.run(send, choice.found ?? {})),
 	});
 }
 
@@ -75,10 +76,10 @@ export async function dispose(c, keeping, choice, run) {
 
 	/** @type {Set<string>} */
 	const ids = new Set();
-	const query = choice?.permanent ? '?permanent=true' : '';
 	try {
-		return await run(async (method, path, body) => {
-			const { value, headers } = await askWithHeaders(method, path + query, body);
+		return await run(async (method, path, body, { shown, condition } = {}) => {
+			const query = { permanent: choice?.permanent, max_removed: choice?.isUnbound ? undefined : shown };
+			const { value, headers } = await askWithHeaders(method, withQuery(path, query), body, condition);
 			for (const id of headers.get('Warren-Trash')?.match(/\w+/g) ?? []) ids.add(id);
 			return value;
 		});
@@ -125,7 +126,7 @@ function promise(keeping, { ms, failed }) {
 	if (failed) return t('The state of the trash is unknown, so this may be permanent.');
 	if (!ms) return t('Checking whether this can be undone…');
 
-	const time = duration(ms);
+	const time = exactDuration(ms);
 	if (keeping.ofPolicy) return t('The trash keeps for up to {time} what a limit drops at once from durable queues and streams. An undo does not change policies.', { time });
 	if (keeping.ofChange) return t('The trash keeps them for up to {time}. An undo does not change the queue back.', { time });
 	return [t('This can be undone for up to {time}.', { time }), keeping.except && [' ', h('b', null, keeping.except)]];

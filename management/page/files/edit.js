@@ -2,7 +2,7 @@
 // else keeps its AMQP type and exact value.
 
 import { h } from './dom.js';
-import { ask, at, Refusal } from './api.js';
+import { ask, at } from './api.js';
 import { originOf } from './deaths.js';
 import { parse, stringify } from './json.js';
 import { textOf } from './message.js';
@@ -88,10 +88,7 @@ const bodyFields = (m, body) => (m.payload_text === undefined ? { payload: body,
 
 /** Sends the request, and puts its outcome above the list. @param {Context} c @param {string} path @param {Obj} m @param {Obj} request */
 async function resend(c, path, m, request) {
-	const { removed, reason } = await ask('POST', path, request).catch((e) => {
-		if (!(e instanceof Refusal) || e.status !== 0) throw e;
-		throw new Error(t('The node did not respond. The edited message may have been sent: check its queue before you try again.'));
-	});
+	const { removed, reason } = await ask('POST', path, request);
 	const v = { n: m.position, reason };
 	c.state.edited = {
 		time: Date.now(),

@@ -48,7 +48,8 @@ export function recentIncidents(c) {
 	/** @type {Listing | null} */
 	const listing = c.state.events;
 	const latest = [...(listing?.events ?? [])].reverse();
-	const worst = latest.find((e) => e.level === 'critical') ?? latest[0];
+	const critical = latest.filter((e) => e.level === 'critical');
+	const worst = critical.find((e) => e.kind === 'outage') ?? critical[0] ?? latest[0]; // an outage causes other incidents
 	if (!listing || !worst) return h('p.todo.incidents', { key: 'incidents' }, listing && t('No incidents in the last 24 hours.'));
 	const count = t('{n} {n|incident|incidents} in the last 24 hours', { n: exact(latest.length + listing.more) });
 	return h(

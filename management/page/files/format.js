@@ -84,6 +84,16 @@ export function duration(ms) {
 	return two(Math.floor(s / 86400), 'd', Math.floor((s % 86400) / 3600), 'h');
 }
 
+/** 1 h 30 s, with all parts. For a setting, which must not look like another. @param {number} ms */
+export function exactDuration(ms) {
+	/** @type {[number, string][]} */
+	const parts = [[Math.floor(ms / 86_400_000), t('d')], [Math.floor(ms / 3_600_000) % 24, t('h')], [Math.floor(ms / 60_000) % 60, t('min')], [Math.floor(ms / 1000) % 60, t('s')], [ms % 1000, 'ms']];
+	return ms > 0 && Number.isSafeInteger(ms) ? parts.flatMap(([n, unit]) => (n ? [`${n}${thin}${unit}`] : [])).join(' ') : `${exact(ms)}${thin}ms`;
+}
+
+/** Like bytes, with the exact number if that rounds. @param {number} n */
+export const exactBytes = (n) => (parseBytes(bytes(n).replace(thin, '')) === n ? bytes(n) : `${bytes(n)} (${exact(n)}${thin}B)`);
+
 /** 10:42:07, with the day if it is not today @param {number} ms */
 export function moment(ms) {
 	const d = new Date(ms);
@@ -94,17 +104,19 @@ export function moment(ms) {
 	);
 }
 
-/** The browser's present offset: UTC+01:00 */
-export function offset() {
-	const parts = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'longOffset' }).formatToParts();
+/** 10:42:07 UTC+01:00. For a time that the user agrees to, or that lies ahead. @param {number} ms */
+export const zonedMoment = (ms) => (Number.isNaN(new Date(ms).getTime()) ? '–' : `${moment(ms)} ${offset(ms)}`);
+
+/** The browser's offset at a time: UTC+01:00 */
+export function offset(ms = Date.now()) {
+	const parts = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'longOffset' }).formatToParts(ms);
 	return `UTC${parts.find((part) => part.type === 'timeZoneName')?.value.replace(/^GMT(\+00:00)?/, '')}`;
 }
 
 /** The zone of all times on the page, which is the browser's: Europe/Berlin (UTC+01:00) */
-export function zone() {
-	const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
-	return timeZone === 'UTC' ? timeZone : `${timeZone} (${offset()})`;
-}
+export const zone = () => (zoneName() === 'UTC' ? 'UTC' : `${zoneName()} (${offset()})`);
+
+export const zoneName = () => new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** A value of a setting or a header, as text. @param {unknown} v */
 export function plain(v) {

@@ -3,7 +3,6 @@
 import { h } from './dom.js';
 import { Refusal } from './api.js';
 import { link } from './address.js';
-import { why } from './action.js';
 import { announcement } from './announcement.js';
 import { known } from './cluster.js';
 import { duration } from './format.js';
@@ -11,6 +10,7 @@ import { colour, headline } from './health.js';
 import { logo } from './login.js';
 import { missing } from './missing.js';
 import { icon, navigation } from './navigation.js';
+import { why } from './refusal.js';
 import { search } from './search.js';
 import { standbyNotice } from './standby.js';
 import { language, speak, t } from './texts.js';
@@ -44,7 +44,7 @@ export function frame(open, page) {
 				? missing(c)
 				: [
 						Boolean(error) && failure(open),
-						data !== null && h('div.view', { key: c.state.place, 'data-place': c.state.place }, view.show(c, data)),
+						data !== null && h('div.view', { key: c.state.place, 'data-place': c.state.place, 'aria-busy': c.loading && 'true' }, view.show(c, data)),
 					],
 		),
 	];
@@ -120,10 +120,10 @@ function failure(open) {
 }
 
 /** @param {Open} open */
-function outdated({ c, loadedAt, loadedFor }) {
+function outdated({ c, loadedAt }) {
 	if (!loadedAt) return null;
 	const age = t('Below is the last known data, which is {time} old.', { time: duration(Date.now() - loadedAt) });
-	return h('span.outdated', null, age, loadedFor !== JSON.stringify(c.query) && [' ', t('Your new selection does not apply to it.')]);
+	return h('span.outdated', null, age, c.loading && [' ', t('Your new selection does not apply to it.')]);
 }
 
 /** Links to the other nodes while this one is down. The session is valid on all of them. @param {Open} open @param {number} since */

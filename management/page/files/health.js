@@ -68,10 +68,9 @@ export function findingOf(diagnosis, vhost, queue) {
 	return diagnosis?.findings.find((f) => f.object_type === 'queue' && f.vhost === vhost && f.object === queue);
 }
 
-/** A short mark for a queue's finding. @param {Finding | undefined} f */
-export function badge(f) {
-	if (!f) return null;
-	const label = {
+/** A word for a finding about a queue or an exchange. @param {Finding} f @returns {string} */
+export const labelOf = (f) =>
+	({
 		queue_unavailable: t('unavailable'),
 		stuck_consumers: t('stuck'),
 		falling_behind: t('falling behind'),
@@ -88,9 +87,12 @@ export function badge(f) {
 		key_blocked: t('key blocked'),
 		no_consumer: f.values.client ? t('offline') : t('no consumer'), // only the queue of an MQTT session has a client
 		dead_letters: t('dead letters'),
-	}[f.kind];
-	return h('span.state', { title: findingText(f) }, h('span', { class: `dot ${colour(f.level)}`, 'aria-hidden': 'true' }), label);
-}
+		unroutable: t('unroutable'),
+		client_errors: t('client errors'),
+	})[f.kind] ?? t('needs attention');
+
+/** A short mark for a finding. @param {Finding | undefined} f */
+export const badge = (f) => f && h('span.state', { title: findingText(f) }, h('span', { class: `dot ${colour(f.level)}`, 'aria-hidden': 'true' }), labelOf(f));
 
 /** The address of the view that shows a finding's cause. @param {Finding} f */
 export function addressOf(f) {

@@ -1,9 +1,10 @@
 // The login.
 
 import { h } from './dom.js';
-import { ask, Refusal } from './api.js';
-import { focus, why } from './action.js';
+import { consult, Refusal } from './api.js';
+import { focus } from './action.js';
 import { adviceText, findingText, headline } from './health.js';
+import { why } from './refusal.js';
 import { language, speak, t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -13,6 +14,16 @@ export const logo = () =>
 
 /** The reason for refusing a user who has authenticated. */
 const untagged = () => t('This user has no tag for the web UI, such as management or administrator.');
+
+let lastWords = '';
+
+/** Why the last session has ended, or ''. */
+export const farewell = () => lastWords;
+
+/** Sets the text that the page shows once the session has ended. @param {string} text */
+export function sayFarewell(text) {
+	lastWords = text;
+}
 
 /** What became of a login at the provider, which has sent the browser back. */
 export function outcome() {
@@ -69,6 +80,7 @@ export function unavailable(error, diagnosis) {
 		h('p.bad', { role: 'alert' }, h('b', null, finding ? headline(diagnosis) : why(error))),
 		finding && [h('p', null, adviceText(finding)), finding.command && h('code', null, finding.command)],
 		finding && diagnosis?.findings.slice(1).map((f) => h('p', null, findingText(f))),
+		lastWords && h('p.bad', null, lastWords),
 		h('p.muted', null, t('This page retries every few seconds.')),
 	);
 }
@@ -88,7 +100,7 @@ export function login(kept, redraw, then) {
 		Object.assign(kept, { busy: true, bad: '' });
 		redraw();
 		try {
-			await ask('POST', 'warren/session', { username: data.get('username'), password: data.get('password') });
+			await consult('warren/session', { username: data.get('username'), password: data.get('password') });
 			then();
 		} catch (error) {
 			const known = error instanceof Refusal && error.status === 401;

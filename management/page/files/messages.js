@@ -11,6 +11,8 @@ import { form, opener } from './form.js';
 import { detail, preview } from './message.js';
 import { actionsOn, listActions, oneMessage, progress } from './moves.js';
 import { publishForm } from './publish.js';
+import { getOrRefusal } from './refusal.js';
+import { keepVisible, pick } from './selection.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
@@ -22,115 +24,104 @@ const pageSize = 50;
 /** @param {Context} c @param {Obj} q */
 export async function loadMessages(c, q) {
 	const path = at`warren/queues/${q.vhost}/${q.name}/messages`;
-	const { from, order, search, at: open } = c.query;
+	const { from, order, at: open } = c.query;
+	const filter = filterOf(c);
 	const [list, message, moves] = await Promise.all([
-		maybe(path, { from, order: order ?? 'oldest', count: pageSize, search }),
+		getOrRefusal(path, { from, order: order ?? 'oldest', count: pageSize, ...filter }),
 		open ? whole(c, `${path}/${encodeURIComponent(open)}`) : null,
 		maybe('warren/moves'),
 	]);
-	if (message) message.queue_id ??= list?.queue_id; // of the queue that the message was read from
-	return { list, message, moves: moves && moves.filter((/** @type {Obj} */ m) => m.vhost === q.vhost && m.queue === q.name) };
+	if (message) message.queue_id ??= list.queue_id; // of the queue that the message was read from
+	return { list: { ...list, filter, from, order }, message, moves: moves && moves.filter((/** @type {Obj} */ m) => m.vhost === q.vhost && m.queue === q.name) };
 }
 
-/** @param {Context} c @param {Obj} q @param {{list: Obj | null, message: Obj | null, moves: Obj[] | null}} data @returns {Child} */
+/** A pasted text often has spaces around it. @param {Context} c */
+const filterOf = ({ query }) => ({ search: query.search?.trim() || undefined, header: query.header?.trim() || undefined });
+
+/**
+ * @param {Context} c @param {Obj} q
+ * @param {{list: Obj, message: Obj | null, moves: Obj[] | null}} data list has the parameters for which it was read
+ * @returns {Child}
+ */
 export function showMessages(c, q, { list, message, moves }) {
-	if (list) forgetEarlierQueue(c, list.queue_id);
-	if (list && message && message.queue_id !== list.queue_id) message = c.state.messageAt = null;
+	if (list.queue_id) forgetEarlierQueue(c, list.queue_id);
+	if (message && message.queue_id !== list.queue_id) message = c.state.messageAt = null;
+
+	/** @type {Obj[]} */
+	const items = list.items ?? [];
+	const isSearching = JSON.stringify(list.filter) !== JSON.stringify(filterOf(c));
+	keepVisible(c, items.map((m) => String(m.position)));
+
 	const publish = publishForm(q.vhost, '', q.name);
-	const searching = Boolean(c.query.search);
-	const none = !list?.items.length;
-	const byTime = c.query.order === 'due';
-	if (none && !searching && !byTime && !c.query.from) {
+	const isWholeQueue = !list.filter.search && !list.filter.header && list.order !== 'due' && !list.from;
+	if (!items.length && isWholeQueue && !isSearching) {
 		return [
 			h('div.tools', null, h('span.space'), opener(c, publish)),
 			form(c, publish),
 			edited(c),
 			moves && progress(c, moves),
-			(list || !q.messages) &&
-				h(
-					'div.empty',
-					null,
-					h('p', null, t('The queue is empty. This code publishes a message to it:')),
-					examples(c, { queue: q.name, vhost: q.vhost }),
-				),
+			h('div.empty', null, list.refused ?? [h('p', null, t('The queue is empty. This code publishes a message to it:')), examples(c, { queue: q.name, vhost: q.vhost })]),
 		];
 	}
+
+	const shown = items.length ? h('div.split', { class: message ? 'two' : '' }, rows(c, q, items), message && opened(c, q, message)) : h('div.empty', null, whyNone(list));
 	return [
-		h(
-			'div.tools',
-			null,
-			h(
-				'span.filter',
-				null,
-				h('input', {
-					type: 'search',
-					value: c.query.search ?? '',
-					placeholder: t('Search in keys, headers and bodies'),
-					'aria-label': t('Search'),
-					oninput: (/** @type {any} */ e) => c.set({ search: e.target.value, from: null, at: null }, true),
-				}),
-			),
-			h(
-				'span.choice',
-				{ role: 'group', 'aria-label': t('Order') },
-				[
-					['oldest', t('Oldest first')],
-					['newest', t('Newest first')],
-					...(retries(q) || byTime ? [['due', t('By next attempt')]] : []),
-				].map(([order, label]) =>
-					h(
-						'button',
-						{
-							type: 'button',
-							'aria-pressed': String((c.query.order ?? 'oldest') === order),
-							onclick: () => c.set({ order: order === 'oldest' ? null : order, from: null }),
-						},
-						label,
-					),
-				),
-			),
-			searching &&
-				list &&
-				h(
-					'span.muted',
-					{ role: 'status' },
-					t('{n} found in {all} messages', { n: list.items.length + (list.next === null ? '' : '+'), all: exact(list.scanned) }),
-				),
-			h('span.space'),
-			list?.items.some((/** @type {Obj} */ m) => originOf(m, q.name)) &&
-				h('a', { href: link(['dead-letters'], { vhost: q.vhost, queue: q.name }) }, t('Group by origin and reason')),
-			opener(c, publish),
-		),
+		tools(c, q, isSearching || list.refused ? null : list, opener(c, publish)),
 		form(c, publish),
-		moves && list && (c.picked.size > 0 || !none) && listActions(c, q, list),
+		moves && items.length > 0 && !isSearching && listActions(c, q, list),
 		edited(c),
 		moves && progress(c, moves),
-		none
-			? h(
-					'div.empty',
-					null,
-					!searching
-						? byTime
-							? t('No message is waiting for a retry.')
-							: t('There are no more messages.')
-						: !list || list.next === null
-							? t('No message has “{text}” in its routing key, properties, headers or body. The search is case-sensitive.', { text: c.query.search })
-							: t('No match in the {n} messages searched so far. The search is case-sensitive.', { n: exact(list.scanned) }),
-				)
-			: h('div.split', { class: message ? 'two' : '' }, rows(c, q, list.items), message && opened(c, q, message)),
-		(c.query.from || (list && list.next !== null)) &&
-			h(
-				'nav.pages',
-				null,
-				h('button', { type: 'button', disabled: !c.query.from, onclick: () => c.set({ from: null }) }, t('First page')),
-				h(
-					'button',
-					{ type: 'button', disabled: !list || list.next === null, onclick: () => c.set({ from: String(list?.next) }) },
-					searching ? t('Continue search') : t('Next page'),
-				),
-			),
+		isSearching ? h('div.empty', { role: 'status' }, t('Searching…')) : [shown, pages(c, list)],
 	];
 }
+
+/** @param {Obj} list */
+function whyNone({ refused, filter: { search, header }, order, next, scanned }) {
+	if (refused) return refused;
+	if (!search && !header) return order === 'due' ? t('No message is waiting for a retry.') : t('There are no more messages.');
+	if (next !== null) return t('No match in the {n} messages searched so far. The search is case-sensitive.', { n: exact(scanned) });
+	if (header) return search ? t('No message has both the header {header} and the text “{text}”.', { header, text: search }) : t('No message has the header {header}.', { header });
+	return t('No message has “{text}” in its routing key, properties, headers or body. The search is case-sensitive.', { text: search });
+}
+
+/** @param {Context} c @param {Obj} q @param {Obj | null} list null while there is no result @param {Child} publish */
+function tools(c, q, list, publish) {
+	/** @param {string} name @param {string} label @param {string} placeholder */
+	const input = (name, label, placeholder) => {
+		const oninput = (/** @type {any} */ e) => c.set({ [name]: e.target.value, from: null, at: null }, true);
+		return h('span.filter', null, h('input', { type: 'search', name, value: c.query[name] ?? '', placeholder, 'aria-label': label, oninput }));
+	};
+	/** @param {string[]} choice */
+	const orderButton = ([order, label]) => {
+		const onclick = () => c.set({ order: order === 'oldest' ? null : order, from: null });
+		return h('button', { type: 'button', 'aria-pressed': String((c.query.order ?? 'oldest') === order), onclick }, label);
+	};
+	const orders = [['oldest', t('Oldest first')], ['newest', t('Newest first')], ...(retries(q) || c.query.order === 'due' ? [['due', t('By next attempt')]] : [])];
+
+	return h(
+		'div.tools',
+		null,
+		input('search', t('Search'), t('Search in keys, headers and bodies')),
+		input('header', t('Header'), t('Header, as name=value')),
+		h('span.choice', { role: 'group', 'aria-label': t('Order') }, orders.map(orderButton)),
+		(list?.filter.search || list?.filter.header) &&
+			h('span.muted', { role: 'status' }, t('{n} found in {all} messages', { n: list.items.length + (list.next === null ? '' : '+'), all: exact(list.scanned) })),
+		h('span.space'),
+		list?.items.some((/** @type {Obj} */ m) => originOf(m, q.name)) &&
+			h('a', { href: link(['dead-letters'], { vhost: q.vhost, queue: q.name }) }, t('Group by origin and reason')),
+		publish,
+	);
+}
+
+/** @param {Context} c @param {Obj} list */
+const pages = (c, { from, next = null, filter }) =>
+	(from || next !== null) &&
+	h(
+		'nav.pages',
+		null,
+		h('button', { type: 'button', disabled: !from, onclick: () => c.set({ from: null }) }, t('First page')),
+		h('button', { type: 'button', disabled: next === null, onclick: () => c.set({ from: String(next) }) }, filter.search || filter.header ? t('Continue search') : t('Next page')),
+	);
 
 /** @param {Context} c @param {Obj} q @param {Obj} m */
 function opened(c, q, m) {
@@ -156,7 +147,7 @@ function forgetEarlierQueue(c, id) {
 	if (earlier === id) return;
 	c.picked.clear();
 	for (const key of Object.keys(c.acts)) delete c.acts[key];
-	for (const key of Object.keys(c.forms)) if (key.startsWith('edit-')) delete c.forms[key];
+	for (const key of Object.keys(c.forms)) if (/^(edit|move)-/.test(key)) delete c.forms[key];
 }
 
 /** The whole message is read once: it does not change. @param {Context} c @param {string} path */
@@ -255,10 +246,7 @@ function rows(c, q, items) {
 					type: 'checkbox',
 					checked: c.picked.has(key),
 					'aria-label': t('Select message {n}', { n: key }),
-					onchange: () => {
-						if (!c.picked.delete(key)) c.picked.add(key);
-						c.redraw();
-					},
+					onchange: () => pick(c, [key], !c.picked.has(key)),
 				}),
 				h(
 					'button.row',

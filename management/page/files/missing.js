@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { get, Refusal } from './api.js';
 import { link } from './address.js';
+import { absent } from './refusal.js';
 import { t } from './texts.js';
 import { views } from './views.js';
 
@@ -24,17 +25,6 @@ export const notFound = {
 	load: async () => ({}),
 	show: (c) =>
 		explain(t('Page not found'), t('Warren has no view at {address}.', { address: link(JSON.parse(c.state.place)).split('?')[0] }), ''),
-};
-
-/** @type {Record<string, (values: Record<string, string>) => string>} */
-const absent = {
-	queues: (v) => t('Queue “{name}” does not exist in virtual host “{vhost}”.', v),
-	exchanges: (v) => t('Exchange “{name}” does not exist in virtual host “{vhost}”.', v),
-	connections: (v) => t('Connection “{name}” is closed or does not exist.', v),
-	channels: (v) => t('Channel “{name}” is closed or does not exist.', v),
-	nodes: (v) => t('Node “{name}” is not a member of the cluster.', v),
-	users: (v) => t('User “{name}” does not exist.', v),
-	vhosts: (v) => t('Virtual host “{name}” does not exist.', v),
 };
 
 /** Names the object of a view whose load returned 404. @param {import('./app.js').Context} c */

@@ -1,13 +1,14 @@
 // Sends back, moves, copies or deletes one, some or all messages of a queue, and shows the progress.
 
 import { h } from './dom.js';
-import { ask, at, maybe } from './api.js';
+import { ask, at, consult, get, maybe } from './api.js';
 import { action } from './action.js';
 import { originOf } from './deaths.js';
-import { keepingOfQueues, removal } from './disposal.js';
+import { dispose, keepingOfQueues, removal } from './disposal.js';
 import { exact, moment } from './format.js';
 import { form, opener } from './form.js';
 import { parseNumber } from './json.js';
+import { pick } from './selection.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
@@ -26,17 +27,44 @@ import { t } from './texts.js';
  * @property {() => void} [then] runs when the move has begun
  */
 
+const pause = (/** @type {number} */ ms) => new Promise((done) => setTimeout(done, ms));
+
+/** @param {string} vhost @param {string} queue */
+const movesPath = (vhost, queue) => at`warren/queues/${vhost}/${queue}/moves`;
+
 /**
  * Starts a move, and waits up to about a second for its end.
  * @param {string} vhost @param {string} queue @param {Obj} request @param {Send} [send]
+ * @param {Obj} [found] its dry run
  */
-export async function beginMove(vhost, queue, request, send = ask) {
-	const { id } = await send('POST', at`warren/queues/${vhost}/${queue}/moves`, request);
+export async function beginMove(vhost, queue, request, send = (method, path, body) => ask(method, path, body), found) {
+	const shown = found && !request.messages ? found.moved + found.failed : undefined; // positions bind by themselves
+	const { id } = await send('POST', movesPath(vhost, queue), request, { shown });
 	for (const ms of [50, 150, 300, 500]) {
-		await new Promise((done) => setTimeout(done, ms));
+		await pause(ms);
 		if ((await maybe(at`warren/moves/${id}`).catch(() => null))?.state !== 'running') break;
 	}
 	return t('Started');
+}
+
+/** Returns the counts that a move would end with. @param {Obj} q @param {Obj} request */
+async function dryRun(q, request) {
+	const { id } = await consult(movesPath(q.vhost, q.name), { ...request, rate: 0, dry_run: true });
+	for (let ms = 25; ; ms = Math.min(2 * ms, 1000)) {
+		await pause(ms);
+		const move = await get(at`warren/moves/${id}`);
+		if (move.state === 'done') return move;
+		if (move.state !== 'running') throw new Error(move.reason || t('The move was stopped.'));
+	}
+}
+
+/** The result of a dry run. @param {Obj} m */
+function forecast(m) {
+	const v = { n: exact(m.moved), queue: m.queue, to: destination(m.to), reason: m.reason };
+	let text = t('{n} {n|message|messages} would move from {queue} to {to}.', v);
+	if (m.to === 'deleted') text = t('{n} {n|message|messages} would be deleted from {queue}.', v);
+	else if (m.copy) text = t('{n} {n|message|messages} would be copied from {queue} to {to}.', v);
+	return [h('b', null, text), m.failed > 0 && h('span.warn', null, t('{n} would remain in the queue: {reason}', { ...v, n: exact(m.failed) }))];
 }
 
 /** @param {Context} c @param {Obj} q @param {Obj} m @returns {Scope} */
@@ -57,7 +85,8 @@ export function oneMessage(c, q, m) {
 
 /** The selection, or else the matches of the search, or else the whole queue. @param {Context} c @param {Obj} q @param {Obj} list @returns {Scope} */
 function scopeOf(c, q, list) {
-	const { search, from, order } = c.query;
+	const { filter, from, order } = list;
+	const search = filter.search || filter.header;
 	/** @type {Obj[]} */
 	const items = list.items.filter((/** @type {Obj} */ m) => !c.picked.size || c.picked.has(String(m.position)));
 	// A list that shows every message of the scope names their positions, so that exactly these are moved.
@@ -69,9 +98,9 @@ function scopeOf(c, q, list) {
 	if (c.picked.size) which = t('{n} selected {n|message|messages}', v);
 	else if (search) which = count === undefined ? t('all matches ({shown} or more)', v) : t('{n} {n|match|matches}', v);
 	return {
-		key: c.picked.size ? 'selection' : 'all',
+		key: c.picked.size ? 'selection' : search ? `matches ${JSON.stringify(filter)}` : 'all', // another scope closes the form
 		which,
-		request: { messages: positions, search: positions ? undefined : search, queue_id: list.queue_id },
+		request: { ...(positions ? { messages: positions } : filter), queue_id: list.queue_id },
 		back: items.some((m) => originOf(m, q.name))
 			? t('This applies to {which}. Each dead letter will return to the queue that it came from.', { which })
 			: undefined,
@@ -81,16 +110,27 @@ function scopeOf(c, q, list) {
 	};
 }
 
+/** @param {Obj} v the values of the form */
+const requestOf = (v) => ({
+	...v.scope,
+	to: v.to === 'queue' ? { queue: v.name } : { exchange: v.name, routing_key: v.key || undefined },
+	copy: Boolean(v.copy),
+	rate: Number(v.rate || 0),
+});
+
 /** The buttons for a scope, "Send back" first, and the form that one of them opens. @param {Context} c @param {Obj} q @param {Scope} s */
 export function actionsOn(c, q, s) {
 	const { which } = s;
 	const short = s.key.startsWith('message-');
-	/** @param {Obj} how @param {Send} [send] */
-	const begin = async (how, send) => {
-		const text = await beginMove(q.vhost, q.name, { ...s.request, ...how }, send);
-		if (!how.copy) s.then?.();
+	/** @param {Obj} request @param {Send} send @param {Obj | null} [found] */
+	const begin = async (request, send, found) => {
+		const text = await beginMove(q.vhost, q.name, request, send, found ?? undefined);
+		if (!request.copy) s.then?.();
 		return text;
 	};
+	/** The parts of a question that its dry run binds. @param {Obj} how */
+	const previewed = (how) => ({ preview: () => dryRun(q, { ...s.request, ...how }), effects: forecast });
+
 	/** @type {import('./form.js').Form} */
 	const move = {
 		key: `move-${s.key}`,
@@ -98,6 +138,7 @@ export function actionsOn(c, q, s) {
 		silent: true,
 		open: short ? t('Move or copy') : t('Move or copy {which}', { which }),
 		submit: t('Start'),
+		scope: s.request,
 		values: { to: 'queue', rate: '' },
 		fields: [
 			{
@@ -110,21 +151,27 @@ export function actionsOn(c, q, s) {
 				],
 			},
 			{ name: 'name', label: t('Name'), needed: true },
-			{ name: 'key', label: t('Routing key'), when: (v) => v.to === 'exchange' },
+			{ name: 'key', label: t('Routing key'), when: (v) => v.to === 'exchange', help: t('Leave empty to keep the key of each message.') },
 			{ name: 'rate', label: t('Messages per second'), kind: 'number', help: t('Leave empty for no limit.'), when: () => !short },
 			{ name: 'copy', label: t('Copy, and keep the originals'), kind: 'check' },
 		],
-		run: async (v) => {
-			await begin({
-				to: v.to === 'queue' ? { queue: v.name } : { exchange: v.name, routing_key: v.key ?? '' },
-				copy: Boolean(v.copy),
-				rate: Number(v.rate || 0),
-			});
+		preview: async (v) => (v.name ? dryRun(q, requestOf(v)) : null),
+		effects: forecast,
+		run: async (v, { consent }) => {
+			await dispose(c, null, consent, (send) => begin(requestOf(v), send, consent.found));
 		},
 	};
+
+	const back = { to: { origin: true } };
 	const buttons = [
 		s.back &&
-			action(c, { key: `back ${s.key}`, label: t('Send back {which}', { which }), confirm: s.back, run: () => begin({ to: { origin: true } }) }),
+			action(c, {
+				key: `back ${s.key}`,
+				label: t('Send back {which}', { which }),
+				confirm: s.back,
+				...previewed(back),
+				run: (consent) => dispose(c, null, consent, (send) => begin({ ...s.request, ...back }, send, consent.found)),
+			}),
 		opener(c, move),
 		s.deletable &&
 			removal(c, { ...keepingOfQueues([q]), gradual: true }, {
@@ -132,7 +179,8 @@ export function actionsOn(c, q, s) {
 				label: short ? t('Delete message') : t('Delete {which}', { which }),
 				loses: t('This deletes {which}.', { which }),
 				typed: s.many ? q.name : undefined,
-				run: (send) => begin({ delete: true }, send),
+				...(!s.request.messages && previewed({ delete: true })),
+				run: (send, found) => begin({ ...s.request, delete: true }, send, found),
 			}),
 	];
 	return { buttons, forms: form(c, move) };
@@ -141,10 +189,7 @@ export function actionsOn(c, q, s) {
 /** The actions above a list. @param {Context} c @param {Obj} q @param {Obj} list */
 export function listActions(c, q, list) {
 	const { buttons, forms } = actionsOn(c, q, scopeOf(c, q, list));
-	const clear = () => {
-		c.picked.clear();
-		c.redraw();
-	};
+	const clear = () => pick(c, [...c.picked], false);
 	return [
 		h(
 			c.picked.size ? 'div.selected' : 'div.tools.for-all',
@@ -165,8 +210,9 @@ const dismissed = () => (localStorage.getItem('dismissed moves') ?? '').split(' 
 /** Move IDs are unique only within a cluster. @param {Obj} m */
 const nameOf = (m) => `${m.id}@${m.began}`;
 
-/** The running moves and the latest results. @param {Context} c @param {Obj[]} moves the latest first */
-export function progress(c, moves) {
+/** The running moves and the latest results. @param {Context} c @param {Obj[]} all the latest first */
+export function progress(c, all) {
+	const moves = all.filter((m) => !m.dry_run);
 	const hidden = dismissed();
 	const ended = moves.filter((m) => m.state !== 'running').slice(0, 3);
 	const shown = [

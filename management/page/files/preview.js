@@ -1,13 +1,10 @@
 // The preview of the changes that a policy, or the policies of a definitions file, would make.
 
 import { h } from './dom.js';
-import { ask } from './api.js';
-import { why } from './action.js';
 import { link } from './address.js';
 import { valueOf } from './arguments.js';
 import { named } from './bindings.js';
 import { disposalChoice } from './disposal.js';
-import { argumentsOf } from './form.js';
 import { exact } from './format.js';
 import { small } from './table.js';
 import { t } from './texts.js';
@@ -15,70 +12,38 @@ import { t } from './texts.js';
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
 
-/** How long typing rests before it is asked what a policy would do. */
-const restMs = 300;
-
 /** How many queues and exchanges are listed. */
 const shownMax = 20;
-
-/** @param {Context} c @param {Obj} v what is in the form @param {boolean} operator */
-export function preview(c, v, operator) {
-	const s = c.state;
-	const ready = Boolean(v.pattern) && v.definition.some((/** @type {Obj} */ x) => x.key);
-	const wanted = ready ? JSON.stringify([operator, v]) : '';
-	if (s.previewOf !== wanted) {
-		s.previewOf = wanted;
-		clearTimeout(s.previewTimer);
-		if (!ready) s.preview = null;
-		else
-			s.previewTimer = setTimeout(async () => {
-				const found = await look(v, operator).catch((e) => ({ bad: e instanceof Error ? e.message : String(e) }));
-				if (s.previewOf !== wanted) return; // typing has gone on
-				s.preview = found;
-				c.redraw();
-			}, restMs);
-	}
-	if (!s.preview) return null;
-	const { bad } = s.preview;
-	return h('div.preview', { key: 'preview', role: 'status' }, bad ? h('p.muted', null, bad) : [policyChanges(s.preview), dropChoice(c, s.preview)]);
-}
 
 /** What the trash keeps of the messages that a previewed change would delete, or null. @param {Obj | undefined} found */
 export const keepingOfDrops = (found) => (found?.removals?.deleted || found?.removals?.unknown_queues ? { ofPolicy: true } : null);
 
-/** The choice is stored in the preview, so that it never applies to another change. @param {Context} c @param {Obj} found */
-export function dropChoice(c, found) {
+/** @param {Context} c @param {Obj} found @param {import('./consent.js').Consent} consent */
+export function dropChoice(c, found, consent) {
 	const keeping = keepingOfDrops(found);
-	return keeping && disposalChoice(c, keeping, found);
+	return keeping && disposalChoice(c, keeping, consent);
 }
 
-/** @param {Obj} v @param {boolean} operator */
-const look = async (v, operator) =>
-	ask('POST', 'warren/policies/preview', {
-		vhost: v.vhost,
-		name: v.name || 'new',
-		pattern: v.pattern,
-		'apply-to': v['apply-to'],
-		priority: Number(v.priority || 0),
-		definition: argumentsOf(v.definition),
-		operator,
-	});
+/** The number of messages that a preview says would be removed, unless some are unknown. @param {Obj | null | undefined} found */
+export function removedBy(found) {
+	const { deleted = 0, dead_lettered = 0, exhausted = 0, expiring = 0, unknown_queues } = found?.removals ?? {};
+	/** @type {Obj[]} */
+	const updates = found?.queue_changes ?? [];
+	if (unknown_queues || updates.some((x) => x.uncounted)) return undefined;
+	return updates.reduce((n, x) => n + x.removed, deleted + dead_lettered + exhausted + expiring);
+}
 
 /** Settings of queues do nothing to exchanges, and the other way. @param {Obj} x @returns {Obj[]} */
 const settings = (x) =>
 	x.arguments.filter((/** @type {Obj} */ a) => (x.type === 'exchange') === /^(x-)?alternate-exchange$/.test(a.key));
 
 /** @param {Obj} found */
-const policyChanges = (found) =>
+export const policyChanges = (found) =>
 	changes(found, (what) => t('This policy would change {what}:', { what })) ??
 	h('b', null, t('This policy would change no existing queue or exchange.'));
 
 /** @param {Obj} found */
-export const importChanges = (found) =>
-	changes(found, (what) => t('The policies of this file would change {what}:', { what })) ?? total(found);
-
-/** @param {Obj} found */
-export const isHarmful = (found) => Boolean(found.removals) || found.changes.some(displacesDeadLettering) || found.changes.some(endsKeepingAcks);
+export const importChanges = (found) => changes(found, (what) => t('The policies of this file would change {what}:', { what }));
 
 /** @param {Obj} x */
 const displacesDeadLettering = (x) => x.displaces_dead_lettering;
@@ -152,7 +117,7 @@ function side(x, when) {
 }
 
 /** @param {Obj} found */
-function total(found) {
+export function total(found) {
 	if (!found.removals) return t('None of the present messages would be removed.');
 	return h('b.bad', null, t('Messages that would be removed: {what}.', { what: removals(found.removals) }));
 }
@@ -168,21 +133,4 @@ function removals(r) {
 		r.unknown_queues && t('unknown for {n} of the queues, whose leader did not respond', { n: exact(r.unknown_queues) }),
 	];
 	return parts.filter(Boolean).join('; ');
-}
-
-/**
- * The messages that the deletion of a policy would remove, because a stricter one would take its place.
- * @param {Context} c @param {string} key of the action that deletes it @param {Obj} policy @param {boolean} operator
- */
-export function previewDeletion(c, key, policy, operator) {
-	/** @type {Obj | undefined} */
-	const question = c.acts[key];
-	if (question?.stage !== 'ask') return null;
-	if (!question.preview) {
-		question.preview = {};
-		ask('POST', 'warren/policies/preview', { vhost: policy.vhost, name: policy.name, operator, delete: true })
-			.then((found) => (question.preview = { found }), (e) => (question.preview = { bad: why(e) }))
-			.then(() => c.redraw());
-	}
-	return question.preview.found ? total(question.preview.found) : question.preview.bad;
 }

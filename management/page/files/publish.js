@@ -1,8 +1,8 @@
 // A form that publishes a message.
 
 import { ask, at } from './api.js';
-import { argumentsOf } from './form.js';
 import { named } from './bindings.js';
+import { argumentsOf } from './fields.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */
@@ -35,7 +35,7 @@ export function publishForm(vhost, exchange, key) {
 		always: key === undefined,
 		values: { persistent: true },
 		fields: [
-			...(key === undefined ? [/** @type {import('./form.js').Field} */ ({ name: 'key', label: t('Routing key') })] : []),
+			...(key === undefined ? [/** @type {import('./fields.js').Field} */ ({ name: 'key', label: t('Routing key') })] : []),
 			{ name: 'payload', label: t('Body'), kind: 'long' },
 			{ name: 'persistent', label: t('Persistent'), kind: 'check', help: t('Delivery mode 2: the message survives a restart of all nodes') },
 			{ name: 'headers', label: t('Headers'), kind: 'arguments' },

@@ -1,26 +1,22 @@
 // The form that changes a queue's declaration, and the former declarations that the queue still accepts.
 
 import { h } from './dom.js';
-import { ask, at, maybe } from './api.js';
-import { action, why } from './action.js';
+import { ask, at, consult, maybe, readForChange } from './api.js';
+import { action } from './action.js';
 import { fixedReason, queueArguments, valueOf } from './arguments.js';
 import { disposalChoice, dispose } from './disposal.js';
-import { argumentsOf, form, opener, rowsOf } from './form.js';
-import { duration, exact, moment, plain } from './format.js';
+import { differingKeys } from './draft.js';
+import { argumentsOf, rowsOf } from './fields.js';
+import { form, opener } from './form.js';
+import { duration, exact, moment } from './format.js';
 import { stringify } from './json.js';
 import { small } from './table.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
-/** @typedef {import('./form.js').Argument} Argument */
-/** @typedef {import('./disposal.js').Choice & {of: string, found?: Obj, bad?: string}} Preview */
 
-const formKey = 'change';
 const finishKey = 'finish change';
-
-/** How long typing rests before the dry run. */
-const restMs = 300;
 
 /** Whether the user may configure the queue. The node cannot tell for an external user, who therefore gets the form. @param {Obj} q */
 export async function mayConfigure(q) {
@@ -36,26 +32,17 @@ export function changeForm(c, q, permitted) {
 	if (!permitted) return head(h('p.muted', null, t('Changing this queue requires the permission to configure it.')));
 
 	const f = describeForm(c, q);
-
-	// The form opens with the declaration of that moment.
-	const now = (c.forms[formKey] ??= { values: f.values });
-	if (c.query.open === formKey) {
-		now.good = '';
-	} else {
-		Object.assign(now, { values: f.values, bad: '' });
-		c.state.change = null;
-	}
 	return [head(opener(c, f)), form(c, f)];
 }
 
 /** @param {Context} c @param {Obj} q @returns {import('./form.js').Form} */
 function describeForm(c, q) {
 	return {
-		key: formKey,
+		key: 'change',
 		open: t('Change queue'),
 		submit: t('Apply change'),
 		minor: true,
-		values: { before: editableRows(q), arguments: editableRows(q) },
+		values: valuesOf(q),
 		fields: [
 			{
 				name: 'arguments',
@@ -73,10 +60,21 @@ function describeForm(c, q) {
 				help: t('The queue is then replicated and survives restarts. It cannot become transient again.'),
 			},
 		],
-		beside: (v) => [fixedArguments(q), preview(c, q, v)],
-		ready: () => c.state.change?.found?.changes.length > 0,
-		run: async (v) => {
-			await dispose(c, null, c.state.change, (send) => send('POST', changePath(q), changeOf(v)));
+		beside: () => fixedArguments(q),
+		reread: async () => {
+			const present = await readForChange(at`queues/${q.vhost}/${q.name}?disable_stats=true`);
+			return { ...present, values: valuesOf(present.value) };
+		},
+		preview: async (v) => {
+			const change = changeOf(v);
+			const isEmpty = !change.durable && !change.unset.length && !Object.keys(change.set).length;
+			return isEmpty ? { changes: [] } : consult(changePath(q), { ...change, dry_run: true });
+		},
+		effects: (found, consent) => effects(c, found, consent),
+		isWorthwhile: (found) => found.changes.length > 0,
+		run: async (v, { consent, condition }) => {
+			const shown = consent.found?.uncounted ? undefined : consent.found?.removed;
+			await dispose(c, null, consent, (send) => send('POST', changePath(q), changeOf(v), { shown, condition }));
 			return t('The queue was changed.');
 		},
 	};
@@ -85,28 +83,18 @@ function describeForm(c, q) {
 /** @param {Obj} q */
 const changePath = (q) => at`warren/queues/${q.vhost}/${q.name}/change`;
 
-/** A table or a null has no type in the form, and is shown as JSON. @param {Obj} q @returns {Argument[]} */
-const editableRows = (q) =>
-	rowsOf(q.arguments)
-		.filter((row) => !fixedReason(row.key))
-		.map((row) => (row.kind === 'object' ? { ...row, kind: 'string', value: plain(q.arguments[row.key]) } : row));
+/** @param {Obj} q */
+function valuesOf(q) {
+	const rows = rowsOf(q.arguments).filter((row) => !fixedReason(row.key));
+	return { before: rows, arguments: rows };
+}
 
-/**
- * The request has only the rows that the user has edited. The others keep their AMQP types, and
- * any value that another operator has given them meanwhile.
- * @param {Obj} v the values of the form
- */
+/** The request has only the arguments that the user has edited. @param {Obj} v the values of the form */
 function changeOf(v) {
-	/** @type {Argument[][]} */
-	const [before, after] = [v.before, v.arguments];
-	const isEdited = (/** @type {Argument} */ row) => !before.some((old) => stringify(old) === stringify(row));
-
-	const twice = after.find((row, i) => row.key && after.slice(0, i).some((other) => other.key === row.key));
-	if (twice) throw new Error(t('{key} is listed twice.', { key: twice.key }));
-
+	const [edited, after] = [differingKeys(v.before, v.arguments), argumentsOf(v.arguments)];
 	return {
-		set: argumentsOf(after.filter(isEdited)),
-		unset: before.map((row) => row.key).filter((key) => !after.some((row) => row.key === key)),
+		set: Object.fromEntries(edited.filter((key) => key in after).map((key) => [key, after[key]])),
+		unset: edited.filter((key) => !(key in after)),
 		durable: Boolean(v.durable),
 	};
 }
@@ -125,37 +113,7 @@ const shown = (name, value) => (value === null || value === undefined ? t('not s
 /** @param {string} name @param {unknown} value */
 const setting = (name, value) => `${name}: ${shown(name, value)}`;
 
-/** Shows the dry run of the form's values. Each edit discards it, so that only a previewed change can be applied. @param {Context} c @param {Obj} q @param {Obj} v */
-function preview(c, q, v) {
-	const of = stringify([v.arguments, v.durable]);
-	if (c.state.change?.of !== of) c.state.change = startDryRun(c, q, v, of);
-
-	/** @type {Preview} */
-	const now = c.state.change;
-	const pending = h('p.muted', null, t('Checking the change…'));
-	return h('div.preview', { key: 'preview', role: 'status' }, now.bad ? h('p.bad', null, now.bad) : now.found ? effects(c, now.found, now) : pending);
-}
-
-/** @param {Context} c @param {Obj} q @param {Obj} v @param {string} of @returns {Preview} */
-function startDryRun(c, q, v, of) {
-	/** @type {Preview} */
-	const mine = { of };
-	setTimeout(async () => {
-		if (c.state.change !== mine) return; // typing has gone on
-
-		try {
-			const change = changeOf(v);
-			const isEmpty = !change.durable && !change.unset.length && !Object.keys(change.set).length;
-			mine.found = isEmpty ? { changes: [] } : await ask('POST', changePath(q), { ...change, dry_run: true });
-		} catch (e) {
-			mine.bad = why(e);
-		}
-		c.redraw();
-	}, restMs);
-	return mine;
-}
-
-/** @param {Context} c @param {Obj} found @param {Preview} choice */
+/** @param {Context} c @param {Obj} found @param {import('./consent.js').Consent} choice */
 function effects(c, found, choice) {
 	if (!found.changes.length) return h('p.muted', null, t('Nothing would change.'));
 
@@ -167,8 +125,9 @@ function effects(c, found, choice) {
 	];
 }
 
-/** @param {Context} c @param {Obj} found @param {Preview} choice */
+/** @param {Context} c @param {Obj} found @param {import('./consent.js').Consent} choice */
 function removed(c, found, choice) {
+	if (found.uncounted) return h('b.bad', null, t('It is unknown how many messages would be removed, because the queue’s leader did not respond.'));
 	if (!found.removed) return h('p', null, t('None of the present messages would be removed.'));
 
 	const v = { n: exact(found.removed) };

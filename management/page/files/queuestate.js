@@ -1,6 +1,7 @@
 // The parts that the list of queues and the view of one queue share.
 
 import { h } from './dom.js';
+import { at } from './api.js';
 import { link } from './address.js';
 import { exact, rate } from './format.js';
 import { badge, diagnose, findingOf, findingText } from './health.js';
@@ -73,13 +74,24 @@ export function purgeWarning(queues) {
 export function deleteWarning(queues) {
 	const n = sum(queues, 'messages');
 	const consumers = sum(queues, 'consumers');
+	const scheduled = queues.reduce((all, q) => all + (q.messages_scheduled ?? 0), 0);
 	return {
 		typed: typed(queues, n),
 		loses: [
 			Number.isNaN(n)
 				? t('All messages will be deleted. Their number is unknown.')
 				: t('{n} {n|message|messages} will be deleted.', { n: exact(n) }),
+			scheduled > 0 && ` ${t('{n} scheduled {n|message|messages} will be deleted too.', { n: exact(scheduled) })}`,
 			consumers > 0 && ` ${t('{n} {n|consumer|consumers} will be cancelled.', { n: consumers })}`,
 		],
 	};
 }
+
+/** A stream has no count that could bind. @param {Obj} q @param {string} field */
+const shownOf = (q, field) => ({ shown: q.type === 'stream' ? undefined : q[field] });
+
+/** Purges at most the messages that purgeWarning has counted. @param {Obj} q @param {import('./disposal.js').Send} send */
+export const purgeQueue = (q, send) => send('DELETE', at`queues/${q.vhost}/${q.name}/contents`, undefined, shownOf(q, 'messages_ready'));
+
+/** @param {Obj} q @param {import('./disposal.js').Send} send */
+export const deleteQueue = (q, send) => send('DELETE', at`queues/${q.vhost}/${q.name}`, undefined, shownOf(q, 'messages'));

@@ -1,9 +1,9 @@
 // The replay of a queue's acknowledged messages: first their count, and then the copies.
 
 import { h } from './dom.js';
-import { ask, at, Refusal } from './api.js';
+import { ask, at, consult } from './api.js';
 import { declaredOf } from './arguments.js';
-import { bytes, duration, exact, moment, zone } from './format.js';
+import { bytes, duration, exact, zone, zonedMoment } from './format.js';
 import { form } from './form.js';
 import { explain } from './undorefusal.js';
 import { t } from './texts.js';
@@ -14,7 +14,7 @@ import { t } from './texts.js';
 /**
  * The result of a dry run, and what has come of the replay.
  * @typedef {object} Plan
- * @property {string} of the values of the form
+ * @property {string} of the edits of the form
  * @property {Obj} request
  * @property {Obj} found
  * @property {boolean} [busy]
@@ -41,7 +41,7 @@ export function showReplay(c, q) {
 			t('This queue keeps acknowledged messages for {time}. A replay enqueues copies in order, with the header x-replayed-from.', { time: keptFor(q) ?? '' }),
 		),
 		form(c, f),
-		h('div', { role: 'status' }, plan?.of === JSON.stringify(c.forms.replay.values) && showPlan(c, q, plan)),
+		h('div', { role: 'status' }, plan?.of === JSON.stringify(c.forms.replay.edits) && showPlan(c, q, plan)),
 	];
 }
 
@@ -57,7 +57,7 @@ function replayForm(c, q) {
 		open: t('Count messages'),
 		always: true,
 		silent: true,
-		values: time ? { period: 'between', since: localTime(time), until: localTime(time) } : { period: '30', since: localTime(Date.now() - 1800_000) },
+		values: time ? { period: 'between', since: localTime(time), until: localTime(time) } : { period: '30', since: (c.state.replaySince ??= localTime(Date.now() - 1800_000)) },
 		fields: [
 			{
 				name: 'period',
@@ -71,15 +71,16 @@ function replayForm(c, q) {
 			},
 			{ name: 'since', label: t('Since'), kind: 'datetime-local', needed: true, when: isBetween, help: t('Times are in {zone}.', { zone: zone() }) },
 			{ name: 'until', label: t('Until'), kind: 'datetime-local', when: isBetween, help: t('Leave empty for the present.') },
+			{ name: 'header', label: t('Header'), help: t('As name=value. Leave empty for all messages.') },
 			{ name: 'to', label: t('Destination queue'), help: t('An existing durable queue. Leave empty for this one.') },
 			{ name: 'force', label: t('Replay although a limit or a TTL may drop messages'), kind: 'check', when: (v) => v.force || c.state.replayNeedsForce },
 		],
 		run: async (v) => {
 			delete c.state.replay;
-			const of = JSON.stringify(v);
-			const request = { ...periodOf(v), to: v.to || undefined, force: Boolean(v.force) };
+			const of = JSON.stringify(c.forms.replay.edits);
+			const request = { ...periodOf(v), header: v.header?.trim() || undefined, to: v.to || undefined, force: Boolean(v.force) };
 			try {
-				c.state.replay = { of, request, found: await send(q, { ...request, dry_run: true }) };
+				c.state.replay = { of, request, found: await consult(pathOf(q), { ...request, dry_run: true }) };
 			} catch (error) {
 				const refusal = explain(error);
 				c.state.replayNeedsForce = refusal.force;
@@ -96,15 +97,17 @@ function periodOf(v) {
 	return { since: new Date(v.since).getTime(), until: v.until ? new Date(v.until).getTime() + 999 : undefined }; // includes its last second
 }
 
-/** @param {Obj} q @param {Obj} request */
-const send = (q, request) => ask('POST', at`warren/queues/${q.vhost}/${q.name}/replay`, request);
+/** @param {Obj} q */
+const pathOf = (q) => at`warren/queues/${q.vhost}/${q.name}/replay`;
 
 /** @param {Context} c @param {Obj} q @param {Plan} plan */
 function showPlan(c, q, plan) {
 	const { found, result } = plan;
-	if (!found.messages) return h('p.card.replay', null, t('The queue keeps no message that was acknowledged in that period.'));
+	const { header } = plan.request;
+	const none = header ? t('The queue keeps no message with the header {header} that was acknowledged in that period.', { header }) : t('The queue keeps no message that was acknowledged in that period.');
+	if (!found.messages) return h('p.card.replay', null, none);
 
-	const v = { n: exact((result ?? found).messages), size: bytes(found.bytes), from: moment(found.from), until: moment(found.until), queue: plan.request.to ?? q.name };
+	const v = { n: exact((result ?? found).messages), size: bytes(found.bytes), from: zonedMoment(found.from), until: zonedMoment(found.until), queue: plan.request.to ?? q.name };
 	if (result?.remaining) return h('p.card.replay', null, t('The replay of {n} {n|message|messages} to {queue} has begun, and continues by itself.', v));
 	if (result) return h('p.card.replay.good', null, t('Replayed {n} {n|message|messages} to {queue}.', v));
 
@@ -128,10 +131,9 @@ async function start(c, q, plan) {
 
 	try {
 		// The replay ends where the count did, so it takes nothing that was acknowledged since.
-		plan.result = await send(q, { ...plan.request, until: plan.request.until ? Math.min(plan.request.until, plan.found.until) : plan.found.until });
+		plan.result = await ask('POST', pathOf(q), { ...plan.request, until: plan.request.until ? Math.min(plan.request.until, plan.found.until) : plan.found.until });
 	} catch (error) {
-		const isUnknown = error instanceof Refusal && error.status === 0;
-		plan.bad = isUnknown ? t('The node did not respond. The replay may have begun: check the queue before you try again.') : explain(error).text;
+		plan.bad = explain(error).text;
 	}
 
 	plan.busy = false;

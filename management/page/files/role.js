@@ -3,6 +3,7 @@
 
 import { h } from './dom.js';
 import { link } from './address.js';
+import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
@@ -43,3 +44,16 @@ export const mayClose = (c, x) =>
 /** A name that leads to its view, if the user may see that. @param {Context} c @param {'users' | 'nodes'} list @param {string} name */
 export const toThe = (c, list, name) =>
 	c.may({ users: 'administrator', nodes: 'monitoring' }[list]) ? h('a', { href: link([list, name]) }, name) : name;
+
+/** What the user does not see of connections and channels, if anything. @param {Context} c */
+export function hiddenClients(c) {
+	if (c.may('monitoring') || (c.query.vhost && administers(c, c.query.vhost))) return false;
+	return administered(c).length ? t('You see only your own clients, and those of the virtual hosts that you administer.') : t('You see only your own clients. Those of other users need the tag monitoring.');
+}
+
+/** What the user does not see of queues and exchanges, if anything. @param {Context} c */
+export function hiddenObjects(c) {
+	const shown = c.vhosts.filter((x) => !c.query.vhost || x.name === c.query.vhost);
+	if (shown.some((x) => restricted(c, x.name))) return t('You see only what your permissions match.');
+	return (!shown.length || shown.some((x) => x.out_of_reach)) && t('You see only the virtual hosts in which you have permissions.');
+}

@@ -4,7 +4,8 @@ import { h } from './dom.js';
 import { get } from './api.js';
 import { link } from './address.js';
 import { named } from './bindings.js';
-import { argumentsOf, form } from './form.js';
+import { argumentsOf } from './fields.js';
+import { form } from './form.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

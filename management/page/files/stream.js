@@ -2,13 +2,13 @@
 
 import { h } from './dom.js';
 import { at, get } from './api.js';
-import { why } from './action.js';
 import { link } from './address.js';
-import { amount, bytes, duration, exact, moment, size } from './format.js';
+import { amount, bytes, duration, exact, moment, size, zone } from './format.js';
 import { form, opener } from './form.js';
 import { detail, preview } from './message.js';
 import { publishForm } from './publish.js';
 import { perSecond } from './queuestate.js';
+import { why } from './refusal.js';
 import { small } from './table.js';
 import { t } from './texts.js';
 
@@ -59,14 +59,14 @@ export function streamFigures(q) {
 	];
 }
 
-/** A refusal, such as for a missing read permission, replaces only its own part of the view. @param {Promise<any>} request */
-const orRefusal = (request) => request.catch((error) => ({ refusal: why(error) }));
+/** An outage of the stream's group also replaces only its own part of the view. @type {typeof get} */
+const orRefusal = (path, query) => get(path, query).catch((error) => ({ refusal: why(error) }));
 
 /** @param {Context} _ @param {Obj} q */
 export async function loadReaders(_, q) {
 	const [readers, tracking] = await Promise.all([
 		get(at`warren/streams/${q.vhost}/${q.name}/readers`, { sort: 'lag', sort_reverse: true, page: 1, page_size: rowsMax }),
-		orRefusal(get(at`stream/${q.vhost}/${q.name}/tracking`, { type: 'offset' })),
+		orRefusal(at`stream/${q.vhost}/${q.name}/tracking`, { type: 'offset' }),
 	]);
 	return { readers, tracking };
 }
@@ -104,7 +104,7 @@ export function showReaders(_, q, { readers, tracking }) {
 /** @param {Context} c @param {Obj} q */
 export function loadStream(c, q) {
 	const { offset, time } = c.query;
-	return orRefusal(get(at`warren/streams/${q.vhost}/${q.name}/messages`, { offset, time, count: pageSize }));
+	return orRefusal(at`warren/streams/${q.vhost}/${q.name}/messages`, { offset, time, count: pageSize });
 }
 
 /** @param {Context} c @param {Obj} q @param {Obj} page */
@@ -152,7 +152,7 @@ function seekForm(go) {
 		submit: t('Show messages'),
 		minor: true,
 		silent: true,
-		fields: [{ name: 'start', label: t('Offset or local time'), needed: true, help: t('For example 1200, or 2026-05-17 14:30') }],
+		fields: [{ name: 'start', label: t('Offset or local time'), needed: true, help: `${t('For example 1200, or 2026-05-17 14:30')}${t('.')} ${t('Times are in {zone}.', { zone: zone() })}` }],
 		run: async (v) => {
 			const text = v.start.trim();
 			if (/^\d+$/.test(text)) return go({ offset: text });

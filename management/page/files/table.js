@@ -4,6 +4,7 @@
 import { h } from './dom.js';
 import { get } from './api.js';
 import { exact } from './format.js';
+import { keepVisible, pick, report } from './selection.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -28,10 +29,14 @@ import { t } from './texts.js';
  * @property {(row: Obj) => string} key
  * @property {(chosen: Obj[]) => Child} [actions] for rows that are selected
  * @property {Child} [empty] what an empty list teaches
+ * @property {string | false} [hidden] what the user may not see. It replaces empty
  * @property {Child} [tools] beside the filter
  */
 
 export const pageSize = 100;
+
+/** A table with more columns gets narrower ones, so that it fits the screen. */
+const roomyColumnsMax = 8;
 
 /**
  * Reads the page of a list that the address asks for.
@@ -66,18 +71,18 @@ export async function list(c, path, more = {}) {
 export function table(c, data, o) {
 	const rows = /** @type {Obj[]} */ (data.items);
 	const filtered = Boolean(c.query.name);
+	keepVisible(c, rows.map(o.key));
+
+	let none = o.hidden ? t('There is nothing here that you may see.') : (o.empty ?? t('No entries.'));
+	if (filtered) none = t('No name matches “{name}”.', { name: c.query.name });
 	return h(
 		'section.list',
 		null,
-		h('div.tools', null, filter(c), counted(data, filtered), h('span.space'), o.tools, chooser(c, o)),
+		h('div.tools', null, filter(c), !c.loading && counted(data, filtered), h('span.space'), o.tools, chooser(c, o)),
+		report(c),
 		selected(c, rows, o),
-		rows.length
-			? grid(c, rows, o)
-			: h(
-					'div.empty',
-					null,
-					filtered ? t('No name matches “{name}”.', { name: c.query.name }) : (o.empty ?? t('No entries.')),
-				),
+		rows.length ? grid(c, rows, o) : h('div.empty', null, c.loading ? t('Searching…') : none),
+		o.hidden && h('p.muted.hidden-rows', null, o.hidden),
 		pages(c, data),
 	);
 }
@@ -161,7 +166,7 @@ function grid(c, rows, o) {
 		null,
 		h(
 			'table',
-			{ class: o.actions ? 'picks' : '' },
+			{ class: [o.actions && 'picks', columns.length > roomyColumnsMax && 'dense'].filter(Boolean).join(' ') },
 			h(
 				'thead',
 				null,
@@ -224,15 +229,6 @@ function textOf(child) {
 	return typeof child === 'object' ? textOf(child.children) : String(child);
 }
 
-/** @param {Context} c @param {string[]} keys @param {boolean} on */
-function pick(c, keys, on) {
-	for (const key of keys) {
-		if (on) c.picked.add(key);
-		else c.picked.delete(key);
-	}
-	c.redraw();
-}
-
 /** @param {Context} c @param {Obj[]} rows @param {Options} o */
 function pickAll(c, rows, o) {
 	const keys = rows.map(o.key);
@@ -250,7 +246,7 @@ function pickAll(c, rows, o) {
 function selected(c, rows, o) {
 	const some = rows.filter((row) => c.picked.has(o.key(row)));
 	const acts = Object.keys(c.acts).filter((key) => key.startsWith('selected'));
-	if (!some.length) for (const key of acts) if (c.acts[key].stage === 'ask') delete c.acts[key]; // there is nothing to ask about
+	if (!some.length) for (const key of acts) if (c.acts[key].stage !== 'busy') delete c.acts[key]; // there is nothing to ask about
 	if (!o.actions || (!some.length && !acts.some((key) => c.acts[key]))) return null;
 	return h('div.selected', null, some.length > 0 && h('b', null, t('{n} selected', { n: some.length })), o.actions(some));
 }

@@ -4,7 +4,6 @@
 export default {
 	'Accept…': '接受…',
 	'Accept finding': '接受诊断结果',
-	'For example 90min, 1w or forever.': '例如 90min、1w 或 forever（永久）。',
 	'A regular expression for names. Leave empty for this object only.': '匹配名称的正则表达式。留空则仅限此对象。',
 	'Note': '备注',
 	'until {time}': '至 {time}',
@@ -15,4 +14,6 @@ export default {
 	'Finding': '诊断类型',
 	'Name or pattern': '名称或模式',
 	'Acceptances': '已接受的诊断结果',
+	'Accepted {term}.': '已接受，{term}。',
+	'For example 90min, 1w, tomorrow 09:00 or forever.': '例如 90min、1w、tomorrow 09:00 或 forever（永久）。',
 };

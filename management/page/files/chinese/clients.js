@@ -11,7 +11,6 @@ export default {
 	'Client': '客户端',
 	'Close connection': '关闭连接',
 	'Close {n|connection|{n} connections}': '关闭 {n} 个连接',
-	'Closed': '已关闭',
 	'Connected for': '已连接',
 	'Container ID': '容器 ID',
 	'Direction': '方向',
@@ -48,4 +47,5 @@ export default {
 	'standby': '待命',
 	'to client': '发往客户端',
 	'transactions': '事务',
+	'Closed:': '已关闭：',
 };

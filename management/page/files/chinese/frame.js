@@ -54,7 +54,6 @@ export default {
 	'The identity provider is unreachable. See the node’s log for the reason.': '无法联系身份提供商。原因见节点日志。',
 	'The login timed out. Try again.': '登录超时，请重试。',
 	'The login was refused. See the node’s log for the reason.': '登录被拒绝。原因见节点日志。',
-	'The object does not exist. It may have been deleted.': '对象不存在，可能已被删除。',
 	'The packages install the manual in /usr/share/doc/warren. In the source code, it starts at docs/README.md.': '软件包将手册安装在 /usr/share/doc/warren。源代码中的手册从 docs/README.md 开始。',
 	'Theme': '主题',
 	'This node is not responding.': '此节点没有响应。',
@@ -87,4 +86,7 @@ export default {
 	'{key} must be a number.': '{key} 必须是数字。',
 	'{node} has not responded for {time}.': '{node} 已有 {time}没有响应。',
 	'Times are in {zone}.': '时区为 {zone}。',
+	'Your session has ended. Log in again.': '你的会话已结束，请重新登录。',
+	'This browser is logged out, but a copy of its cookie may still work: {reason}': '此浏览器已退出，但其 Cookie 的副本可能仍然有效：{reason}',
+	'The logout has failed, so your session may still be valid. Try again when the node responds.': '退出失败，你的会话可能仍然有效。请在节点恢复响应后重试。',
 };

@@ -2,7 +2,6 @@
 
 /** @type {Record<string, string>} */
 export default {
-	'A shovel named {name} already exists.': '名为 {name} 的 Shovel 已存在。',
 	'Add shovel': '添加 Shovel',
 	'Backlog': '积压',
 	'Destination URI': '目标 URI',
@@ -37,4 +36,7 @@ export default {
 	'terminated': '已终止',
 	'this cluster': '本集群',
 	'unknown': '未知',
+	'Type the password into the changed URI again.': '请在修改后的 URI 中重新输入密码。',
+	'Saved {name}. The list shows whether it runs.': '已保存 {name}。列表会显示它是否在运行。',
+	'You see only the links of virtual hosts that you administer. Others need the tag monitoring or policymaker.': '你只能看到你所管理的虚拟主机中的链路。查看其他链路需要 monitoring 或 policymaker 标签。',
 };

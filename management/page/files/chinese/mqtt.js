@@ -15,4 +15,5 @@ export default {
 	'Topic filter, such as home/#': '主题过滤器，例如 home/#',
 	'offline': '离线',
 	'with the connection': '随连接结束',
+	'The list of sessions needs the tag monitoring.': '查看会话列表需要 monitoring 标签。',
 };

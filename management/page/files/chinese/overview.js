@@ -296,4 +296,6 @@ export default {
 	'publishers wait': '发布者等待中',
 	'Its vhost has reached its quota.': '其虚拟主机已达到配额。',
 	'It fills a disk that is nearly full.': '它占用的磁盘即将写满。',
+	'The queues that you may see are empty and idle.': '你有权查看的队列均为空且空闲。',
+	'Nothing needs attention, but only {running} of {nodes} nodes are running.': '没有需要关注的问题，但 {nodes} 个节点中只有 {running} 个在运行。',
 };

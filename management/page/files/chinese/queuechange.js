@@ -10,7 +10,6 @@ export default {
 	'Arguments that cannot change': '无法更改的参数',
 	'Change queue': '更改队列',
 	'Changing this queue requires the permission to configure it.': '更改此队列需要其配置权限。',
-	'Checking the change…': '正在检查更改…',
 	'Clients can still declare the queue in these ways, which does not change it. Finish the change when none does.': '客户端仍可按这些方式声明队列，队列不会因此改变。没有客户端再使用时，请完成更改。',
 	'Declaration': '声明',
 	'Dropped by a change': '因更改而丢弃',
@@ -42,4 +41,5 @@ export default {
 	'{n} {n|message|messages} would be dead-lettered.': '{n} 条消息将成为死信。',
 	'{n} {n|message|messages} would be dropped.': '{n} 条消息将被丢弃。',
 	'{time} ago': '{time}前',
+	'It is unknown how many messages would be removed, because the queue’s leader did not respond.': '无法得知将移除多少条消息，因为队列的领导者没有响应。',
 };

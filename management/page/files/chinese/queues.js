@@ -72,7 +72,6 @@ export default {
 	'Purge {n|queue|{n} queues}': '清空 {n} 个队列',
 	'Purged': '已清空',
 	'Purged or deleted by a user': '已被用户清空或删除',
-	'Queue {name} already exists. Choose another name.': '队列 {name} 已存在。请使用其他名称。',
 	'Queue {name} was added.': '已添加队列 {name}。',
 	'Removals': '移除记录',
 	'Role': '角色',
@@ -125,4 +124,9 @@ export default {
 	'key blocked': '键被阻塞',
 	'ordered by key': '按键排序',
 	'ordered by the key in the header "{name}"': '按消息头 {name} 中的键保持顺序',
+	'client errors': '客户端错误',
+	'needs attention': '需要关注',
+	'{n} scheduled {n|message|messages} will be deleted too.': '{n} 条定时消息也将被删除。',
+	'Count by header': '按消息头统计',
+	'Purged:': '已清空：',
 };

@@ -114,4 +114,11 @@ export default {
 	'From {since} to {until}.': '从 {since} 到 {until}。',
 	'{user} accepted findings of the kind {name}.': '{user} 接受了 {name} 类型的诊断结果。',
 	'{user} withdrew an acceptance of findings of the kind {name}.': '{user} 撤回了对 {name} 类型诊断结果的接受。',
+	'Nothing matches in virtual host {vhost}. These matches are in others.': '虚拟主机 {vhost} 中没有匹配项。以下匹配项位于其他虚拟主机。',
+	'No message matches in what could be searched.': '在可搜索的范围内没有匹配的消息。',
+	'Consumers of {name} rejected {n} {n|message|messages}, which went to its dead-letter exchange.': '{name} 的消费者拒绝了 {n} 条消息，这些消息已转到其死信交换机。',
+	'{n} {n|message|messages} expired in queue {name}, and went to its dead-letter exchange.': '队列 {name} 中有 {n} 条消息过期，已转到其死信交换机。',
+	'{n} {n|message|messages} exceeded the length limit of queue {name}, and went to its dead-letter exchange.': '有 {n} 条消息超出队列 {name} 的长度限制，已转到其死信交换机。',
+	'{n} {n|message|messages} exceeded the delivery limit of queue {name}, and went to its dead-letter exchange.': '有 {n} 条消息超出队列 {name} 的投递次数限制，已转到其死信交换机。',
+	'{n} {n|queue was|queues were} not searched, because you lack the read permission: {names}.': '有 {n} 个队列未被搜索，因为你没有读权限：{names}。',
 };

@@ -106,5 +106,7 @@ export default {
 	'Replayed {n} {n|message|messages} to {queue}.': '已向 {queue} 重放 {n} 条消息。',
 	'{n} {n|message|messages} ({size}) {n|was|were} acknowledged from {from} to {until}. The consumers of {queue} will receive the copies.': '{from} 至 {until} 共确认了 {n} 条消息（{size}）。{queue} 的消费者将收到其副本。',
 	'Replay {n} {n|message|messages}': '重放 {n} 条消息',
-	'The node did not respond. The replay may have begun: check the queue before you try again.': '节点未响应。重放可能已开始，请先检查队列再重试。',
+	'Header': '消息头',
+	'As name=value. Leave empty for all messages.': '格式为 名称=值。留空表示所有消息。',
+	'The queue keeps no message with the header {header} that was acknowledged in that period.': '队列没有保留在该时段内确认且带有消息头 {header} 的消息。',
 };

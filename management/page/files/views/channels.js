@@ -5,6 +5,7 @@ import { at } from '../api.js';
 import { link } from '../address.js';
 import { amount, rate } from '../format.js';
 import { badge } from '../health.js';
+import { hiddenClients } from '../role.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 import { clientName, state } from './connections.js';
@@ -35,6 +36,7 @@ export function channelTable(c, data, findings) {
 		name: 'channels by client',
 		key: (x) => x.name,
 		empty: t('There are no open channels.'),
+		hidden: !c.path.length && hiddenClients(c),
 		columns: [
 			{
 				id: 'name',

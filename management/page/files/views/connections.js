@@ -1,11 +1,11 @@
 // The list of client connections.
 
 import { h } from '../dom.js';
-import { ask, at } from '../api.js';
-import { action } from '../action.js';
+import { at } from '../api.js';
 import { link } from '../address.js';
+import { bulk } from '../bulk.js';
 import { amount, bytes, duration, size } from '../format.js';
-import { mayClose } from '../role.js';
+import { hiddenClients, mayClose } from '../role.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 
@@ -40,6 +40,7 @@ export function show(c, data) {
 			name: 'connections',
 			key: (x) => x.name,
 			empty: t('No client is connected.'),
+			hidden: hiddenClients(c),
 			columns: [
 				{
 					id: 'name',
@@ -50,7 +51,7 @@ export function show(c, data) {
 						(x.user_provided_name || x.client_id) && h('small', null, `${x.peer_host}:${x.peer_port}`),
 					],
 				},
-				{ id: 'protocol', label: t('Protocol'), sort: 'protocol', show: protocol },
+				{ id: 'protocol', label: t('Protocol'), sort: 'protocol', show: (x) => h('span.number', null, protocol(x)) },
 				{ id: 'user', label: t('User'), phone: false, sort: 'user', show: (x) => x.user },
 				{ id: 'vhost', label: t('Virtual host'), sort: 'vhost', off: c.vhosts.length < 2 || Boolean(c.query.vhost), show: (x) => x.vhost },
 				{ id: 'state', label: t('State'), sort: 'state', show: (x) => state(x.state) },
@@ -70,7 +71,7 @@ export function show(c, data) {
 					show: (x) => perSecond(x.send_oct_details?.rate),
 				},
 				{ id: 'node', label: t('Node'), sort: 'node', show: (x) => x.node },
-				{ id: 'since', label: t('Connected for'), phone: false, sort: 'connected_at', show: (x) => duration(Date.now() - x.connected_at) },
+				{ id: 'since', label: t('Connected for'), phone: false, sort: 'connected_at', show: (x) => h('span.number', null, duration(Date.now() - x.connected_at)) },
 				{ id: 'client', label: t('Library'), off: true, sort: 'client_properties.product', show: client },
 				{ id: 'tls', label: 'TLS', off: true, sort: 'ssl', show: (x) => (x.ssl ? t('yes') : t('no')) },
 				{ id: 'received', label: t('Received'), off: true, number: true, sort: 'recv_oct', show: (x) => size(x.recv_oct) },
@@ -79,15 +80,14 @@ export function show(c, data) {
 			actions: (picked) => {
 				const some = picked.filter((x) => mayClose(c, x));
 				if (!some.length && !c.acts['selected close']) return picked.length > 0 && t('You are not allowed to close these connections.');
-				return action(c, {
+				return bulk(c, some, {
 					key: 'selected close',
 					label: t('Close {n|connection|{n} connections}', { n: some.length }),
 					loses: t('Their unacknowledged messages will be requeued. Most clients reconnect.'),
-					run: async () => {
-						for (const x of some) await ask('DELETE', at`connections/${x.name}`);
-						c.picked.clear();
-						return t('Closed');
-					},
+					keyOf: (x) => x.name,
+					nameOf: clientName,
+					each: (x, send) => send('DELETE', at`connections/${x.name}`),
+					done: t('Closed:'),
 				});
 			},
 		}),

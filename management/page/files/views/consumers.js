@@ -5,7 +5,7 @@ import { at, get } from '../api.js';
 import { link } from '../address.js';
 import { amount, rate } from '../format.js';
 import { badge, diagnose, findingOf } from '../health.js';
-import { watches } from '../role.js';
+import { hiddenClients, hiddenObjects, watches } from '../role.js';
 import { list, small, table } from '../table.js';
 import { t } from '../texts.js';
 import { clientName } from './connections.js';
@@ -30,6 +30,7 @@ export const show = (c, { page, diagnosis }) => [
 		name: 'consumers by client',
 		key: (x) => `${x.channel_details.name} ${x.consumer_tag}`,
 		empty: t('There are no consumers.'),
+		hidden: hiddenClients(c) || (!c.may('monitoring') && hiddenObjects(c)),
 		columns: columns(c, diagnosis),
 	}),
 ];
@@ -54,7 +55,7 @@ export function consumerRows(c, all, none, diagnosis = null) {
 /** @param {Context} c @param {Diagnosis} diagnosis @returns {import('../table.js').Column[]} */
 const columns = (c, diagnosis) => [
 	{ id: 'client', label: t('Client'), sort: 'channel_details.user_provided_name', show: (x) => client(c, x) },
-	{ id: 'queue', label: t('Queue'), sort: 'queue.name', show: (x) => queue(c, x.queue) },
+	{ id: 'queue', label: t('Queue'), sort: 'queue.name', show: (x) => queue(c, x.queue, diagnosis) },
 	{ id: 'state', label: t('State'), sort: 'active', show: (x) => state(x, diagnosis) },
 	{
 		id: 'unacked',
@@ -91,28 +92,28 @@ function client(c, { queue: { vhost }, channel_details: channel }) {
 	];
 }
 
-/** @param {Context} c @param {Obj} q */
-const queue = (c, q) => [
+/** @param {Context} c @param {Obj} q @param {Diagnosis} diagnosis */
+const queue = (c, q, diagnosis) => [
 	q.out_of_reach ? q.name : h('a', { href: link(['queues', q.vhost, q.name]) }, q.name),
 	!c.query.vhost && q.vhost !== '/' && h('span.mark', null, q.vhost),
+	findingOf(diagnosis, q.vhost, q.name)?.kind === 'falling_behind' && h('span.mark.warn', null, t('falling behind')),
 ];
 
-/** The finding about a consumer's queue, if the consumer can be its cause. @param {Obj} x @param {Diagnosis} diagnosis */
-function causedBy(x, diagnosis) {
-	const finding = findingOf(diagnosis, x.queue.vhost, x.queue.name);
-	const stuck = finding?.kind === 'stuck_consumers' && x.ack_required && x.messages_unacknowledged !== 0;
-	return stuck || (x.active && finding?.kind === 'falling_behind') ? finding : undefined;
-}
+/** The finding that names a consumer. Its queue's other consumers may be healthy. @param {Obj} x @param {Diagnosis} diagnosis */
+const causedBy = (x, diagnosis) =>
+	diagnosis?.findings.find(
+		(f) => f.vhost === x.queue.vhost && f.object === x.queue.name && f.values.connection === x.channel_details.connection_name && f.values.consumer_tag === x.consumer_tag,
+	);
 
 /** @typedef {Map<string, import('../health.js').Finding>} ChannelFindings by the channel's name */
 
-/** Finds the channels with a stuck or slow consumer. It lists the consumers only if there is one. @param {string} [vhost] */
+/** Finds the channels whose consumer a finding names. It lists the consumers only if there is one. @param {string} [vhost] */
 export async function channelFindings(vhost) {
 	/** @type {ChannelFindings} */
 	const found = new Map();
 	const diagnosis = await diagnose(vhost);
-	if (!diagnosis?.findings.some((f) => f.kind === 'stuck_consumers' || f.kind === 'falling_behind')) return found;
-	const fields = 'queue,active,ack_required,messages_unacknowledged,channel_details.name';
+	if (!diagnosis?.findings.some((f) => f.values.consumer_tag)) return found;
+	const fields = 'queue,consumer_tag,channel_details.name,channel_details.connection_name';
 	for (const x of await get(vhost ? at`consumers/${vhost}` : 'consumers', { columns: fields, disable_stats: true })) {
 		const finding = causedBy(x, diagnosis);
 		if (finding) found.set(x.channel_details.name, finding);

@@ -87,13 +87,9 @@ function note(q) {
 	);
 }
 
-/** @param {Context} c @param {Obj} latest */
-function group(c, latest) {
-	const key = keyOf(latest);
-	// While the confirmation is open the group stays as it was counted, and only those messages are retried.
-	const frozen = (c.state.frozen ??= new Map());
-	if (!['ask', 'busy'].includes(c.acts[key]?.stage) || !frozen.has(key)) frozen.set(key, latest);
-	const g = /** @type {Obj} */ (frozen.get(key));
+/** @param {Context} c @param {Obj} g */
+function group(c, g) {
+	const key = keyOf(g);
 	const holder = ['queues', g.vhost, g.queue];
 	return h(
 		'li.card',

@@ -6,13 +6,13 @@ import { here, link } from '../address.js';
 import { valueOf } from '../arguments.js';
 import { bindingForm, bindingRows, named } from '../bindings.js';
 import { chart, range, rangePicker, rates, samples } from '../chart.js';
-import { delayed, waiting } from '../delayed.js';
 import { keepingOfExchanges, removal } from '../disposal.js';
 import { form, opener } from '../form.js';
 import { heading, inside } from '../heading.js';
 import { publishForm } from '../publish.js';
 import { restricted } from '../role.js';
 import { whereTo } from '../route.js';
+import { loadScheduled, showScheduled } from '../scheduled.js';
 import { liveTail } from '../tail.js';
 import { t } from '../texts.js';
 
@@ -31,7 +31,7 @@ export async function load(c) {
 		get(`${path}/bindings/source`, { page: 1, page_size: 500 }),
 		get(`${path}/bindings/destination`),
 	]);
-	const held = exchange.type === 'x-delayed-message' && c.query.tab === 'delayed' ? await waiting(c.path[0], c.path[1]) : null;
+	const held = exchange.type === 'x-delayed-message' && c.query.tab === 'delayed' ? await loadScheduled(c, exchange) : null;
 	return { exchange, from, to, held };
 }
 
@@ -53,6 +53,7 @@ export function show(c, data) {
 			),
 		),
 		h('div.heads', null, h('p.words', null, description(x)), x.message_stats && rangePicker(c)),
+		x.name !== '' && h('p.muted', null, t('AMQP fixes the declaration of an exchange. A policy can change its alternate exchange.')),
 		rateChart(c, x.message_stats ?? {}),
 		h(
 			'nav.tabs',
@@ -78,7 +79,7 @@ function tabs(c, data) {
 	const { exchange: x, held } = data;
 	return [
 		{ id: 'bindings', label: t('Bindings'), shown: true, panel: () => bindings(c, data) },
-		{ id: 'delayed', label: t('Delayed messages'), shown: x.type === 'x-delayed-message', panel: () => held && delayed(c, x, held) },
+		{ id: 'delayed', label: t('Delayed messages'), shown: x.type === 'x-delayed-message', panel: () => held && showScheduled(c, x, held) },
 		{ id: 'tail', label: t('Live tail'), shown: x.name !== '', panel: () => liveTail(c, 'exchange', x) },
 		{ id: 'publish', label: t('Publish'), shown: !x.internal, panel: () => form(c, publishForm(x.vhost, x.name)) },
 		{ id: 'route', label: t('Routing'), shown: !restricted(c, x.vhost), panel: () => whereTo(c, x.vhost, x.name) },
@@ -92,6 +93,7 @@ function bindings(c, { exchange: x, from, to }) {
 		h('div.heads', null, h('h2', null, t('Destinations')), x.name !== '' && opener(c, bind)),
 		form(c, bind),
 		bindingRows(c, from.items, 'destination'),
+		restricted(c, x.vhost) && h('p.muted.hidden-rows', null, t('You see only what your permissions match.')),
 		from.total_count > from.items.length && h('p.muted', null, t('{some} of {all}', { some: from.items.length, all: from.total_count })),
 		to.length > 0 && [h('h2', null, t('Source exchanges')), bindingRows(c, to, 'source')],
 	];

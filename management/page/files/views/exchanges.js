@@ -5,9 +5,12 @@ import { ask, at } from '../api.js';
 import { link } from '../address.js';
 import { exchangeArguments } from '../arguments.js';
 import { named } from '../bindings.js';
-import { keepingOfExchanges, removal } from '../disposal.js';
+import { bulk, nameInVHost } from '../bulk.js';
+import { keepingOfExchanges } from '../disposal.js';
+import { argumentsOf } from '../fields.js';
 import { rate } from '../format.js';
-import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
+import { form, opener, usualVHost, vhostField } from '../form.js';
+import { hiddenObjects } from '../role.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 
@@ -15,6 +18,9 @@ import { t } from '../texts.js';
 /** @typedef {import('../api.js').Obj} Obj */
 
 export const title = () => t('Exchanges');
+
+/** @param {Obj} x */
+const keyOf = (x) => JSON.stringify([x.vhost, x.name]);
 
 /** A filter also finds the built-in exchanges. @param {Context} c */
 const showsBuiltIn = (c) => Boolean(c.query.builtin || c.query.name);
@@ -46,7 +52,8 @@ export function show(c, data) {
 		form(c, make),
 		table(c, data, {
 			name: 'exchanges',
-			key: (x) => JSON.stringify([x.vhost, x.name]),
+			key: keyOf,
+			hidden: hiddenObjects(c),
 			tools: builtInSwitch(c),
 			empty: showsBuiltIn(c) ? undefined : t('No exchanges have been declared. Built-in exchanges are hidden.'),
 			columns: [
@@ -79,16 +86,15 @@ export function show(c, data) {
 				},
 			],
 			actions: (some) =>
-				(some.length > 0 || c.acts['selected delete']) &&
-				removal(c, keepingOfExchanges(some), {
+				bulk(c, some, {
 					key: 'selected delete',
 					label: t('Delete {n|exchange|{n} exchanges}', { n: some.length }),
 					loses: t('Their bindings will also be deleted. Publishers to these exchanges will get an error.'),
-					run: async (send) => {
-						for (const x of some) await send('DELETE', at`exchanges/${x.vhost}/${x.name}`);
-						c.picked.clear();
-						return t('Deleted');
-					},
+					keeping: keepingOfExchanges(some),
+					keyOf,
+					nameOf: nameInVHost(c),
+					each: (x, send) => send('DELETE', at`exchanges/${x.vhost}/${named(x.name)}`),
+					done: t('Deleted:'),
 				}),
 		}),
 	];
@@ -122,7 +128,7 @@ function newExchange(c) {
 				internal: Boolean(v.internal),
 				arguments: argumentsOf(v.arguments),
 			});
-			return t('{name} is declared.', { name: v.name });
+			return t('{name} is declared.', { name: nameInVHost(c)(v) });
 		},
 	};
 }

@@ -1,11 +1,12 @@
 // Links: shovels, federation links and the links of a migration.
 
 import { h } from '../dom.js';
-import { ask, at, maybe } from '../api.js';
+import { ask, at } from '../api.js';
 import { action } from '../action.js';
-import { form, opener, usualVHost, vhostField } from '../form.js';
+import { editButton, form, opener } from '../form.js';
 import { amount, duration, exact, moment, rate } from '../format.js';
-import { administered, administers, toThe } from '../role.js';
+import { administered, administers, hiddenObjects, toThe } from '../role.js';
+import { editKey, editShovelForm, loadShovels, shovelForm } from '../shovel.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 
@@ -19,7 +20,7 @@ const rateAfterMs = 1000;
 
 /** Reads the links, and derives their rates from the previous load. @param {Context} c */
 export async function load(c) {
-	const data = await list(c, c.query.vhost ? at`warren/links/${c.query.vhost}` : 'warren/links');
+	const [data, shovels] = await Promise.all([list(c, c.query.vhost ? at`warren/links/${c.query.vhost}` : 'warren/links'), loadShovels(c)]);
 	const [before, now] = [c.state.samples, Date.now()];
 	c.state.samples = new Map();
 	for (const x of data.items) {
@@ -33,7 +34,7 @@ export async function load(c) {
 		if (x.since) c.state.samples.set(x.id, sample); // otherwise no node has reported its count
 		x.rate = x.since && sample.rate;
 	}
-	return data;
+	return { ...data, shovels };
 }
 
 /** @param {Context} c @param {Obj} data */
@@ -44,6 +45,7 @@ export function show(c, data) {
 		h('div.heads', null, h('h1', null, t('Links')), own.length > 0 && opener(c, add)),
 		h('p.words', null, t('Shovels, federation and migration move messages between queues, exchanges and clusters.')),
 		form(c, add),
+		data.shovels.map((/** @type {Obj} */ p) => form(c, editShovelForm(p))),
 		h(
 			'div.link-list',
 			null,
@@ -51,6 +53,7 @@ export function show(c, data) {
 				name: 'links',
 				key: (x) => x.id,
 				empty: t('There are no links.'),
+				hidden: seesLinks(c) ? hiddenObjects(c) : t('You see only the links of virtual hosts that you administer. Others need the tag monitoring or policymaker.'),
 				columns: [
 					{ id: 'name', label: t('Name'), sort: 'name', show: (x) => [x.name, h('small', null, kindOf(x), c.vhosts.length > 1 && ` · ${x.vhost}`)] },
 					{ id: 'state', label: t('State'), sort: 'state', show: state },
@@ -67,6 +70,9 @@ export function show(c, data) {
 		),
 	];
 }
+
+/** @param {Context} c */
+const seesLinks = (c) => c.may('monitoring') || c.may('policymaker') || administers(c, c.query.vhost ?? '');
 
 /** @param {Obj} x */
 function kindOf(x) {
@@ -121,6 +127,7 @@ function actions(c, x) {
 				await ask('POST', at`warren/links/${x.vhost}/${x.id}/restart`);
 			},
 		}),
+		x.kind === 'shovel' && editButton(c, editKey(x)),
 		x.kind === 'shovel' &&
 			action(c, {
 				key: `delete ${x.id}`,
@@ -132,50 +139,4 @@ function actions(c, x) {
 				},
 			}),
 	);
-}
-
-/** @param {Context} c @returns {import('../form.js').Form} */
-function shovelForm(c) {
-	return {
-		key: 'shovel',
-		open: t('Add shovel'),
-		submit: t('Save shovel'),
-		values: { vhost: usualVHost(c), 'src-protocol': 'amqp091', 'dest-protocol': 'amqp091' },
-		fields: [
-			{ name: 'name', label: t('Name'), needed: true },
-			...vhostField(c),
-			...endFields('src', { protocol: t('Source protocol'), queue: t('Source queue'), address: t('Source address'), uri: t('Source URI') }),
-			...endFields('dest', { protocol: t('Destination protocol'), queue: t('Destination queue'), address: t('Destination address'), uri: t('Destination URI') }),
-		],
-		run: async (v) => {
-			const path = at`parameters/shovel/${v.vhost}/${v.name}`;
-			if (await maybe(path)) throw new Error(t('A shovel named {name} already exists.', { name: v.name }));
-			await ask('PUT', path, { value: { ...endKeys('src', v), ...endKeys('dest', v) } });
-			return t('Saved {name}. It is in effect.', { name: v.name });
-		},
-	};
-}
-
-/** The fields for one end of a shovel. @param {string} end @param {Obj} labels @returns {import('../form.js').Field[]} */
-function endFields(end, labels) {
-	const isAMQP10 = (/** @type {Obj} */ v) => v[`${end}-protocol`] === 'amqp10';
-	/** @type {[string, string][]} */
-	const options = [
-		['amqp091', 'AMQP 0-9-1'],
-		['amqp10', 'AMQP 1.0'],
-		['local', t('Warren, without conversion')],
-	];
-	return [
-		{ name: `${end}-protocol`, label: labels.protocol, kind: 'choice', options },
-		{ name: `${end}-queue`, label: labels.queue, needed: true, when: (v) => !isAMQP10(v) },
-		{ name: `${end}-address`, label: labels.address, needed: true, when: isAMQP10, help: t('For Warren and RabbitMQ: /queues/NAME') },
-		{ name: `${end}-uri`, label: labels.uri, help: t('Leave it empty for this virtual host. Otherwise: amqp://user:password@host/vhost') },
-	];
-}
-
-/** The keys of a shovel's parameter for one end. @param {string} end @param {Obj} v */
-function endKeys(end, v) {
-	const protocol = v[`${end}-protocol`];
-	const nameKey = protocol === 'amqp10' ? `${end}-address` : `${end}-queue`;
-	return { [`${end}-protocol`]: protocol, [`${end}-uri`]: v[`${end}-uri`] || at`amqp:///${v.vhost}`, [nameKey]: v[nameKey] };
 }

@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { at, get, Refusal } from '../api.js';
 import { go, here, link } from '../address.js';
 import { named } from '../bindings.js';
-import { badge, colour, diagnose, findingText } from '../health.js';
+import { colour, diagnose, findingText, labelOf } from '../health.js';
 import { legend, picture, shapes } from '../map/draw.js';
 import { edgeID, group, kindOf, nameOf, outstanding, pathsThrough } from '../map/group.js';
 import { layout } from '../map/layout.js';
@@ -104,7 +104,7 @@ export function show(c, data) {
 		),
 	);
 	if (!graph) return [head, h('p.empty', null, t('{name} does not exist, or you cannot access it.', { name: centre ? name : vhost }))];
-	if (!graph.nodes.length) return [head, h('p.empty', null, t('This virtual host has no queues or exchanges yet. They appear here when they are declared.'))];
+	if (!graph.nodes.length) return [head, h('p.empty', null, restricted(c, vhost) ? t('There is nothing here that you may see.') : t('This virtual host has no queues or exchanges yet. They appear here when they are declared.'))];
 	const scene = compose(c, data, graph);
 	return [
 		head,
@@ -149,8 +149,7 @@ function compose(c, data, graph) {
 	/** @type {Map<string, import('../map/draw.js').Mark>} */
 	const marks = new Map();
 	for (const f of data.findings.toReversed()) {
-		const label = [badge(f)?.children].flat().find((x) => typeof x === 'string') ?? t('unroutable');
-		marks.set(boxOf.get(objectOf(f)) ?? '', { colour: colour(f.level), label, text: findingText(f) });
+		marks.set(boxOf.get(objectOf(f)) ?? '', { colour: colour(f.level), label: labelOf(f), text: findingText(f) });
 	}
 	const pointed = boxes.some((b) => b.id === state.pointed);
 	return {

@@ -1,11 +1,12 @@
 // MQTT sessions and retained messages, one virtual host at a time.
 
 import { h } from '../dom.js';
-import { ask, at, get, Refusal } from '../api.js';
-import { action, why } from '../action.js';
+import { ask, at } from '../api.js';
+import { action } from '../action.js';
 import { link } from '../address.js';
 import { usualVHost } from '../form.js';
 import { bytes, moment } from '../format.js';
+import { getOrRefusal } from '../refusal.js';
 import { administers } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
@@ -16,19 +17,15 @@ import { t } from '../texts.js';
 
 export const title = () => 'MQTT';
 
+/** @param {Context} c */
+const vhostOf = (c) => c.query.vhost ?? usualVHost(c);
+
 /** Reads a page of one list. The other list is shown even if this one is refused. @param {Context} c @param {Kind} kind */
-async function read(c, kind) {
-	try {
-		return await get(at`warren/mqtt/${kind}/${usualVHost(c)}`, { filter: c.query[kind], from: c.query[`${kind}-from`], truncate: 200 });
-	} catch (e) {
-		if (e instanceof Refusal && e.status >= 400 && e.status < 500) return { refused: why(e) };
-		throw e;
-	}
-}
+const read = (c, kind) => getOrRefusal(at`warren/mqtt/${kind}/${vhostOf(c)}`, { filter: c.query[kind], from: c.query[`${kind}-from`], truncate: 200 });
 
 /** @param {Context} c */
 export async function load(c) {
-	const seesSessions = c.may('monitoring') || administers(c, usualVHost(c));
+	const seesSessions = c.may('monitoring') || administers(c, vhostOf(c));
 	const [sessions, retained] = await Promise.all([seesSessions && read(c, 'sessions'), read(c, 'retained')]);
 	return { sessions, retained };
 }
@@ -36,8 +33,10 @@ export async function load(c) {
 /** @param {Context} c @param {Obj} data */
 export const show = (c, data) => [
 	h('h1', null, 'MQTT'),
-	c.vhosts.length > 1 && h('p.words', null, `${t('Virtual host')}: ${usualVHost(c)}`),
-	data.sessions && section(c, 'sessions', data.sessions, t('Sessions'), t('Start of a client ID'), sessions),
+	c.vhosts.length > 1 && h('p.words', null, `${t('Virtual host')}: ${vhostOf(c)}`),
+	data.sessions
+		? section(c, 'sessions', data.sessions, t('Sessions'), t('Start of a client ID'), sessions)
+		: h('p.muted.hidden-rows', null, t('The list of sessions needs the tag monitoring.')),
 	section(c, 'retained', data.retained, t('Retained messages'), t('Topic filter, such as home/#'), retained),
 ];
 
@@ -65,12 +64,12 @@ function section(c, kind, page, name, hint, rows) {
 /** @param {Context} c @param {Kind} kind @param {string} name @param {string} loses */
 const remover = (c, kind, name, loses) =>
 	action(c, {
-		key: `${kind} ${usualVHost(c)} ${name}`,
+		key: `${kind} ${vhostOf(c)} ${name}`,
 		label: t('Delete'),
 		quiet: true,
 		loses,
 		run: async () => {
-			await ask('DELETE', at`warren/mqtt/${kind}/${usualVHost(c)}/${name}`);
+			await ask('DELETE', at`warren/mqtt/${kind}/${vhostOf(c)}/${name}`);
 		},
 	});
 
@@ -79,12 +78,12 @@ const sessions = (c, items) =>
 	small(
 		[t('Client ID'), t('User'), t('Node'), t('Subscriptions'), t('Expires'), ''],
 		items.map((s) => [
-			s.queue ? h('a', { href: link(['queues', usualVHost(c), s.queue]) }, s.client_id) : s.client_id,
+			s.queue ? h('a', { href: link(['queues', vhostOf(c), s.queue]) }, s.client_id) : s.client_id,
 			s.user || '–',
 			s.connected ? s.node : t('offline'),
 			s.subscriptions.length > 0 || s.subscriptions_omitted ? h('code.long', null, s.subscriptions.join(', '), s.subscriptions_omitted ? ` … +${s.subscriptions_omitted}` : '') : '–',
 			!s.persistent ? t('with the connection') : s.expires ? moment(s.expires) : '–',
-			administers(c, usualVHost(c)) && remover(c, 'sessions', s.client_id, t('The client will be disconnected, and its subscriptions and messages will be lost.')),
+			administers(c, vhostOf(c)) && remover(c, 'sessions', s.client_id, t('The client will be disconnected, and its subscriptions and messages will be lost.')),
 		]),
 	);
 

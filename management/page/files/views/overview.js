@@ -9,7 +9,7 @@ import { marks, recentIncidents, refreshEvents } from '../events.js';
 import { amount, bytes, duration, exact, rate } from '../format.js';
 import { addressOf, adviceText, colour, diagnose, findingText, headline } from '../health.js';
 import { readAndKeep, recall } from '../lastknown.js';
-import { ofVHost } from '../role.js';
+import { hiddenClients, hiddenObjects, ofVHost } from '../role.js';
 import { overviewSource } from '../sources.js';
 import { spaceSection } from '../space.js';
 import { small } from '../table.js';
@@ -78,6 +78,7 @@ export function show(c, { overview, past, pastAt, nodes, groups, acceptances }) 
 		diagnosis?.tolerance && h('p.todo.tolerance', { key: 'tolerance' }, findingText(diagnosis.tolerance)),
 		recentIncidents(c),
 		totals(diagnosis?.anonymous ? {} : (overview ?? {})),
+		!c.may('monitoring') && h('p.muted.hidden-rows', { key: 'hidden' }, [hiddenClients(c), hiddenObjects(c)].filter(Boolean).join(' ')),
 		h('div.panels', { key: 'panels' }, findings(c, diagnosis, lead), topQueues(c, diagnosis)),
 		acceptForm(c),
 		h('div.heads', { key: 'heads' }, h('h2', null, t('Messages')), rangePicker(c)),
@@ -163,7 +164,7 @@ function topQueues(c, diagnosis) {
 		rate(q.in_rate),
 		rate(q.out_rate),
 	]);
-	const none = !diagnosis || diagnosis.level === 'critical' ? '–' : t('All queues are empty and idle.');
+	const none = !diagnosis || diagnosis.level === 'critical' ? '–' : hiddenObjects(c) ? t('The queues that you may see are empty and idle.') : t('All queues are empty and idle.');
 	return h(
 		'section.top-queues',
 		null,

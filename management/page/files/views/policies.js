@@ -1,12 +1,13 @@
 // Policies: settings for all queues and exchanges whose names match.
 
 import { h } from '../dom.js';
-import { at, get } from '../api.js';
+import { at, consult, get, readForChange } from '../api.js';
 import { policyKeys, valueOf } from '../arguments.js';
 import { dispose, removal } from '../disposal.js';
-import { argumentsOf, form, opener, rowsOf, usualVHost, vhostField } from '../form.js';
-import { keepingOfDrops, preview, previewDeletion } from '../preview.js';
-import { administered, administers } from '../role.js';
+import { argumentsOf, rowsOf } from '../fields.js';
+import { editButton, form, opener, usualVHost, vhostField } from '../form.js';
+import { dropChoice, keepingOfDrops, policyChanges, removedBy, total } from '../preview.js';
+import { administered, administers, hiddenObjects } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
 
@@ -25,8 +26,8 @@ export async function load(c) {
 /** @param {Context} c @param {{users: Obj[], operators: Obj[]}} data */
 export function show(c, { users, operators }) {
 	const own = c.may('policymaker') ? c.vhosts : administered(c);
-	const make = policyForm({ ...c, vhosts: own }, false);
-	const limit = policyForm(c, true);
+	const make = policyForm(c, false, { ...c, vhosts: own });
+	const limit = policyForm(c, true, c);
 	return [
 		h('div.heads', null, h('h1', null, t('Policies')), own.length > 0 && opener(c, make)),
 		h(
@@ -38,17 +39,17 @@ export function show(c, { users, operators }) {
 		),
 		form(c, make),
 		rows(c, users, false),
+		users.map((p) => form(c, editForm(c, false, p))),
 		h('div.heads', null, h('h2', null, t('Operator policies')), c.may('administrator') && opener(c, limit)),
 		h('p.words', null, t('Upper limits that policies and queue arguments cannot exceed.')),
 		form(c, limit),
 		rows(c, operators, true),
+		operators.map((p) => form(c, editForm(c, true, p))),
 	];
 }
 
 /** @param {Context} c @param {Obj[]} all @param {boolean} operator */
 function rows(c, all, operator) {
-	const kind = operator ? 'operator-policies' : 'policies';
-	const deletionKey = (/** @type {Obj} */ p) => `delete ${kind} ${p.vhost} ${p.name}`;
 	return small(
 		[t('Name'), t('Pattern'), t('Apply to'), t('Priority'), t('Definition'), ''],
 		all.map((p) => [
@@ -62,49 +63,26 @@ function rows(c, all, operator) {
 				Object.entries(p.definition).map(([key, v]) => h('li', null, `${key}: ${valueOf(key, v)}`)),
 			),
 			(operator ? c.may('administrator') : c.may('policymaker') || administers(c, p.vhost)) &&
-				h(
-					'span.buttons',
-					null,
-					h(
-						'button.quiet',
-						{
-							type: 'button',
-							onclick: () => {
-								const key = operator ? 'operator-policy' : 'policy';
-								c.forms[key] = {
-									values: {
-										name: p.name,
-										vhost: p.vhost,
-										pattern: p.pattern,
-										'apply-to': p['apply-to'],
-										priority: String(p.priority),
-										definition: rowsOf(p.definition),
-									},
-								};
-								c.set({ open: key });
-								scrollTo({ top: 0, behavior: 'smooth' });
-							},
-						},
-						t('Edit'),
-					),
-					removal(c, keepingOfDrops(c.acts[deletionKey(p)]?.preview?.found), {
-						key: deletionKey(p),
-						label: t('Delete'),
-						quiet: true,
-						loses: [
-							t('Matching queues and exchanges will lose this policy’s settings.'),
-							' ',
-							previewDeletion(c, deletionKey(p), p, operator),
-						],
-						run: async (send) => {
-							await send('DELETE', at`${kind}/${p.vhost}/${p.name}`);
-						},
-					}),
-				),
+				h('span.buttons', null, editButton(c, `edit ${pathOf(p, operator)}`), deletion(c, p, operator)),
 		]),
-		operator ? t('There are no operator policies.') : t('There are no policies.'),
+		hiddenObjects(c) ? t('There is nothing here that you may see.') : operator ? t('There are no operator policies.') : t('There are no policies.'),
 	);
 }
+
+/** @param {Obj} p @param {boolean} operator */
+const pathOf = (p, operator) => at`${operator ? 'operator-policies' : 'policies'}/${p.vhost}/${p.name}`;
+
+/** A stricter policy may take the place of a deleted one, and remove messages. @param {Context} c @param {Obj} p @param {boolean} operator */
+const deletion = (c, p, operator) =>
+	removal(c, keepingOfDrops, {
+		key: `delete ${pathOf(p, operator)}`,
+		label: t('Delete'),
+		quiet: true,
+		loses: t('Matching queues and exchanges will lose this policy’s settings.'),
+		preview: () => consult('warren/policies/preview', { vhost: p.vhost, name: p.name, operator, delete: true }),
+		effects: total,
+		run: (send, found) => send('DELETE', pathOf(p, operator), undefined, { shown: removedBy(found) }),
+	});
 
 /** @returns {Record<string, string>} */
 const targets = () => ({
@@ -116,50 +94,60 @@ const targets = () => ({
 	streams: t('streams'),
 });
 
-/** @param {Context} c @param {boolean} operator @returns {import('../form.js').Form} */
-function policyForm(c, operator) {
-	return {
-		key: operator ? 'operator-policy' : 'policy',
-		open: operator ? t('Add operator policy') : t('Add policy'),
-		submit: t('Save policy'),
-		values: {
-			vhost: usualVHost(c),
-			'apply-to': operator ? 'queues' : 'all',
-			priority: '0',
-			definition: [],
+/** @param {Obj} v the values of a form */
+const policyOf = (v) => ({ pattern: v.pattern, 'apply-to': v['apply-to'], priority: Number(v.priority || 0), definition: argumentsOf(v.definition) });
+
+/** @param {Obj} p */
+const valuesOf = (p) => ({ name: p.name, vhost: p.vhost, pattern: p.pattern, 'apply-to': p['apply-to'], priority: String(p.priority), definition: rowsOf(p.definition) });
+
+/** To how many objects a previewed policy applies. @param {Obj} found */
+function reach({ applies_to: n, outranked_by: rivals }) {
+	const v = { n, names: rivals.join(t(', ')) };
+	if (!rivals.length) return n ? t('It applies to {n} {n|queue or exchange|queues and exchanges}.', v) : t('It matches no existing queue or exchange.');
+	return n ? t('It applies to {n} {n|queue or exchange|queues and exchanges}. On others, {names} outranks it.', v) : t('It applies to nothing, because {names} outranks it wherever it matches.', v);
+}
+
+/** @param {Context} c @param {boolean} operator @param {Context} offered has the virtual hosts that can be chosen @returns {import('../form.js').Form} */
+const policyForm = (c, operator, offered) => ({
+	key: operator ? 'operator-policy' : 'policy',
+	open: operator ? t('Add operator policy') : t('Add policy'),
+	submit: t('Save policy'),
+	values: { vhost: usualVHost(offered), 'apply-to': operator ? 'queues' : 'all', priority: '0', definition: [] },
+	fields: [
+		{ name: 'name', label: t('Name'), needed: true },
+		...vhostField(offered),
+		{
+			name: 'pattern',
+			label: t('Pattern'),
+			needed: true,
+			help: t('A regular expression. For example, ^orders\\. matches names that start with “orders.”'),
 		},
-		fields: [
-			{ name: 'name', label: t('Name'), needed: true },
-			...vhostField(c),
-			{
-				name: 'pattern',
-				label: t('Pattern'),
-				needed: true,
-				help: t('A regular expression. For example, ^orders\\. matches names that start with “orders.”'),
-			},
-			{
-				name: 'apply-to',
-				label: t('Apply to'),
-				kind: 'choice',
-				options: Object.entries(targets()).filter(
-					([to]) => !operator || (to !== 'all' && to !== 'exchanges'),
-				),
-			},
-			{ name: 'priority', label: t('Priority'), kind: 'number' },
-			{ name: 'definition', label: t('Definition'), kind: 'arguments', known: policyKeys() },
-		],
-		beside: (v) => preview(c, v, operator),
-		run: async (v) => {
-			const path = at`${operator ? 'operator-policies' : 'policies'}/${v.vhost}/${v.name}`;
-			const policy = {
-				pattern: v.pattern,
-				'apply-to': v['apply-to'],
-				priority: Number(v.priority || 0),
-				definition: argumentsOf(v.definition),
-			};
-			await dispose(c, null, c.state.preview, (send) => send('PUT', path, policy));
-			c.state.preview = c.state.previewOf = null; // its counts are outdated
-			return t('Saved {name}. It is in effect.', { name: v.name });
+		{ name: 'apply-to', label: t('Apply to'), kind: 'choice', options: Object.entries(targets()).filter(([to]) => !operator || (to !== 'all' && to !== 'exchanges')) },
+		{ name: 'priority', label: t('Priority'), kind: 'number' },
+		{ name: 'definition', label: t('Definition'), kind: 'arguments', removable: true, known: policyKeys() },
+	],
+	preview: async (v) => {
+		const isComplete = v.pattern !== undefined && v.definition.some((/** @type {Obj} */ row) => row.key);
+		return isComplete ? consult('warren/policies/preview', { vhost: v.vhost, name: v.name || 'new', operator, ...policyOf(v) }) : null;
+	},
+	effects: (found, consent) => [policyChanges(found), (found.outranked_by.length > 0 || !found.applies_to) && h('p.warn', null, reach(found)), dropChoice(c, found, consent)],
+	run: async (v, { consent, condition }) => {
+		await dispose(c, null, consent, (send) => send('PUT', pathOf(v, operator), policyOf(v), { shown: removedBy(consent.found), condition }));
+		return `${t('Saved {name}.', v)} ${reach(consent.found ?? {})}`;
+	},
+});
+
+/** @param {Context} c @param {boolean} operator @param {Obj} p @returns {import('../form.js').Form} */
+function editForm(c, operator, p) {
+	const f = policyForm(c, operator, c);
+	return {
+		...f,
+		key: `edit ${pathOf(p, operator)}`,
+		values: valuesOf(p),
+		fields: f.fields.map((x) => ({ ...x, fixed: x.name === 'name' || x.name === 'vhost', needed: false })),
+		reread: async () => {
+			const present = await readForChange(pathOf(p, operator));
+			return { ...present, values: valuesOf(present.value) };
 		},
 	};
 }

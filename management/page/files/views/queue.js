@@ -9,6 +9,7 @@ import { age, trend } from '../backlog.js';
 import { bindingForm, bindingRows } from '../bindings.js';
 import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
 import { consumerRows } from './consumers.js';
+import { loadCounts, showCounts } from '../counts.js';
 import { keepingOfQueues, removal } from '../disposal.js';
 import { eventTable, marks, refreshEvents } from '../events.js';
 import { amount, size } from '../format.js';
@@ -16,10 +17,11 @@ import { form, opener } from '../form.js';
 import { heading, inside } from '../heading.js';
 import { loadMessages, showMessages } from '../messages.js';
 import { changeForm, formerDeclarations, mayConfigure } from '../queuechange.js';
-import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
+import { deleteQueue, deleteWarning, lifetime, perSecond, purgeQueue, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
 import { removals } from '../removals.js';
 import { keptFor, showReplay } from '../replay.js';
 import { administers, toThe } from '../role.js';
+import { loadScheduled, showScheduled } from '../scheduled.js';
 import { isStream, loadReaders, loadStream, showReaders, showStream, streamFigures } from '../stream.js';
 import { small } from '../table.js';
 import { liveTail } from '../tail.js';
@@ -43,6 +45,8 @@ export const title = (c) => c.path[1];
 /** @returns {Tab[]} */
 const queueTabs = () => [
 	{ id: 'messages', label: t('Messages'), load: loadMessages, show: showMessages },
+	{ id: 'scheduled', label: t('Scheduled'), load: loadScheduled, show: showScheduled },
+	{ id: 'counts', label: t('Count by header'), load: loadCounts, show: showCounts },
 	{ id: 'tail', label: t('Live tail'), show: (c, q) => liveTail(c, 'queue', q) },
 	{
 		id: 'consumers',
@@ -124,6 +128,7 @@ function figures(q) {
 		null,
 		figure('div', t('Ready'), amount(q.messages_ready)),
 		figure('div', t('Unacked'), amount(q.messages_unacknowledged)),
+		q.messages_scheduled > 0 && figure('div', t('Scheduled'), amount(q.messages_scheduled)),
 		figure('div', t('Consumers'), amount(q.consumers)),
 		figure('div.roomy', t('In'), perSecond(q, 'publish')),
 		figure('div.roomy', t('Out'), perSecond(q, 'deliver_get')),
@@ -159,11 +164,11 @@ function bindings(c, q, all) {
 function actions(c, q) {
 	const path = at`queues/${q.vhost}/${q.name}`;
 	const purge = async (/** @type {Send} */ send) => {
-		await send('DELETE', `${path}/contents`);
+		await purgeQueue(q, send);
 		return t('Purged');
 	};
 	const remove = async (/** @type {Send} */ send) => {
-		await send('DELETE', path);
+		await deleteQueue(q, send);
 		location.hash = link(['queues']);
 	};
 	/** @param {string} method @param {string} done */
@@ -185,7 +190,7 @@ function actions(c, q) {
 		{ key: 'purge', label: t('Purge queue'), quiet: true, ...purgeWarning([q]), run: purge },
 		{ key: 'delete', label: isStream(q) ? t('Delete stream') : t('Delete queue'), quiet: true, ...deleteWarning([q]), run: remove },
 	].filter((d) => d.key !== 'purge' || !isStream(q));
-	const button = (/** @type {typeof all[0]} */ d) => ('loses' in d ? removal(c, keepingOfQueues([q]), d) : action(c, d));
+	const button = (/** @type {any} */ d) => (d.loses ? removal(c, keepingOfQueues([q]), d) : action(c, d));
 	// A confirmation replaces its button. Disabled copies keep the buttons in their places meanwhile.
 	const asking = all.find((d) => c.acts[d.key]?.stage === 'ask');
 	return h(
@@ -241,7 +246,7 @@ function settings(c, q, mayChange) {
 				null,
 				t('To change a setting of many queues, or without a new declaration, use a policy:'),
 				' ',
-				h('a', { href: link(['policies'], { open: 'policy' }) }, t('Add policy')),
+				h('a', { href: link(['policies'], { open: 'policy', vhost: c.vhosts.length > 1 ? q.vhost : null }) }, t('Add policy')),
 			),
 	];
 }

@@ -1,17 +1,20 @@
 // The list of queues, and the form that adds one.
 
 import { h } from '../dom.js';
-import { ask, at, maybe } from '../api.js';
+import { ask, at } from '../api.js';
 import { link } from '../address.js';
 import { declaredOf, queueArguments, valueOf } from '../arguments.js';
 import { age, trend } from '../backlog.js';
+import { bulk, nameInVHost } from '../bulk.js';
 import { depths, spark } from '../chart.js';
-import { keepingOfQueues, removal } from '../disposal.js';
+import { keepingOfQueues } from '../disposal.js';
 import { examples } from '../examples.js';
+import { argumentsOf } from '../fields.js';
 import { amount, size } from '../format.js';
-import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
+import { form, opener, usualVHost, vhostField } from '../form.js';
 import { readOrRecall } from '../lastknown.js';
-import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
+import { deleteQueue, deleteWarning, lifetime, perSecond, purgeQueue, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
+import { hiddenObjects } from '../role.js';
 import { queuesSource } from '../sources.js';
 import { isStream, streamAge } from '../stream.js';
 import { table } from '../table.js';
@@ -55,6 +58,7 @@ function columns(c) {
 		{ id: 'name', label: t('Name'), sort: 'name', show: name },
 		count('ready', t('Ready'), 'messages_ready'),
 		count('unacked', t('Unacked'), 'messages_unacknowledged'),
+		{ ...count('scheduled', t('Scheduled'), 'messages_scheduled'), off: true },
 		{ id: 'age', label: t('Oldest'), number: true, sort: 'oldest_message_age', show: (q) => (isStream(q) ? streamAge(q) : age(q)) },
 		{ id: 'trend', label: t('Trend'), number: true, sort: 'backlog_rate', show: (q) => (isStream(q) ? null : trend(q)) },
 		{ id: 'spark', label: t('10 min'), phone: false, show: (q) => spark(depths(q.messages_details)) },
@@ -122,32 +126,31 @@ export function show(c, data) {
 	const all = table(c, data, {
 		name: 'queues',
 		columns: columns(c),
-		key: (q) => JSON.stringify([q.vhost, q.name]),
+		key: keyOf,
+		hidden: hiddenObjects(c),
 		tools: filters(c),
 		empty: c.query.only
 			? t('No queue matches this filter.')
 			: [
 					h('p', null, t('There are no queues yet. Add one here, or declare one from a client:')),
-					examples(c, { queue: 'hello', declare: true }),
+					examples(c, { queue: 'hello', vhost: usualVHost(c), declare: true }),
 				],
 		actions: (some) => actions(c, some),
 	});
 	return [h('div.heads', null, h('h1', null, t('Queues')), opener(c, make)), form(c, make), h('div.queue-list', null, all)];
 }
 
+/** @param {Obj} q */
+const keyOf = (q) => JSON.stringify([q.vhost, q.name]);
+
 /** @param {Context} c @param {Obj[]} some the selected queues */
 function actions(c, some) {
 	const n = some.length;
-	/** @param {string} suffix @param {string} done */
-	const deleteEach = (suffix, done) => async (/** @type {import('../disposal.js').Send} */ send) => {
-		for (const q of some) await send('DELETE', at`queues/${q.vhost}/${q.name}` + suffix);
-		c.picked.clear();
-		return done;
-	};
+	const common = { keeping: keepingOfQueues(some), keyOf, nameOf: nameInVHost(c) };
 	return [
-		{ key: 'selected purge', label: t('Purge {n|queue|{n} queues}', { n }), ...purgeWarning(some), run: deleteEach('/contents', t('Purged')) },
-		{ key: 'selected delete', label: t('Delete {n|queue|{n} queues}', { n }), ...deleteWarning(some), run: deleteEach('', t('Deleted')) },
-	].map((d) => (n > 0 || c.acts[d.key]) && removal(c, keepingOfQueues(some), d));
+		bulk(c, some, { ...common, key: 'selected purge', label: t('Purge {n|queue|{n} queues}', { n }), ...purgeWarning(some), each: purgeQueue, done: t('Purged:') }),
+		bulk(c, some, { ...common, key: 'selected delete', label: t('Delete {n|queue|{n} queues}', { n }), ...deleteWarning(some), each: deleteQueue, done: t('Deleted:') }),
+	];
 }
 
 /** @param {Context} c @returns {import('../form.js').Form} */
@@ -176,15 +179,12 @@ function newQueue(c) {
 			{ name: 'arguments', label: t('Arguments'), kind: 'arguments', known: queueArguments() },
 		],
 		run: async (v) => {
-			const path = at`queues/${v.vhost}/${v.name}`;
-			if (await maybe(path, { disable_stats: true, columns: 'name' }))
-				throw new Error(t('Queue {name} already exists. Choose another name.', { name: v.name }));
-			await ask('PUT', path, {
+			await ask('PUT', at`queues/${v.vhost}/${v.name}`, {
 				durable: Boolean(v.durable || v.stream),
 				auto_delete: Boolean(v.auto_delete && !v.stream),
 				arguments: { ...argumentsOf(v.arguments), ...(v.stream ? { 'x-queue-type': 'stream' } : {}) },
 			});
-			return t('Queue {name} was added.', { name: v.name });
+			return t('Queue {name} was added.', { name: nameInVHost(c)(v) });
 		},
 	};
 }

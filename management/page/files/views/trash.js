@@ -1,10 +1,10 @@
 // The trash: what was removed and can be brought back, and how long it is kept.
 
 import { h } from '../dom.js';
-import { ask, at, get } from '../api.js';
+import { ask, at, get, withQuery } from '../api.js';
 import { action } from '../action.js';
 import { announce } from '../announcement.js';
-import { amount, duration, exact, moment, size } from '../format.js';
+import { amount, exact, exactDuration, moment, size } from '../format.js';
 import { form, opener } from '../form.js';
 import { pageSize, table } from '../table.js';
 import { t } from '../texts.js';
@@ -87,7 +87,7 @@ export function show(c, trash) {
 /** @param {number} ms */
 const whileOn = (ms) =>
 	t('What a purge, a deletion or a new limit removes from durable queues and streams stays here for {time}. If a disk fills, the oldest entries are erased sooner.', {
-		time: duration(ms),
+		time: exactDuration(ms),
 	});
 
 /** @param {boolean} isAdministrator */
@@ -192,7 +192,7 @@ function emptying(c, trash) {
 			!c.may('administrator') && [' ', t('Those that you may not erase will stay.')],
 			name && [' ', t('The filter does not apply.')],
 		],
-		run: () => erase(vhost ? at`warren/trash?vhost=${vhost}` : 'warren/trash'),
+		run: ({ isUnbound }) => erase(withQuery('warren/trash', { vhost, max_removed: isUnbound ? undefined : trash.total })),
 	});
 }
 
@@ -220,23 +220,28 @@ function retentionForm(present) {
 		[60_000, t('minutes')],
 		[1000, t('seconds')],
 	];
-	const ms = present || dayMs;
-	const [unit] = units.find(([worth]) => ms % worth === 0) ?? [1000];
+	/** @param {number} stored */
+	const valuesOf = (stored) => {
+		const ms = stored || dayMs;
+		const [unit] = units.find(([worth]) => ms % worth === 0) ?? [1000];
+		return { instance: stored, retention: String(ms / unit), unit: String(unit) };
+	};
 	const chosen = (/** @type {Obj} */ v) => Number(v.retention) * Number(v.unit);
 
 	return {
-		key: `retention${present || ''}`, // the form starts with the present value
+		key: 'retention',
 		open: present ? t('Change retention') : t('Turn on'),
 		submit: t('Save retention'),
 		minor: present > 0,
 		silent: true,
-		values: { retention: String(Math.round(ms / unit)), unit: String(unit) },
+		values: valuesOf(present),
+		reread: async () => ({ values: valuesOf((await get('warren/trash', { limit: 1 })).retention_ms), condition: {} }),
 		fields: [
 			{ name: 'retention', label: t('Retention'), kind: 'number', needed: true, help: t('It applies to all virtual hosts, and also to the present entries.') },
 			{ name: 'unit', label: t('Unit'), kind: 'choice', options: units.map(([worth, label]) => [String(worth), label]) },
 		],
 		beside: (v) =>
-			chosen(v) > 0 && chosen(v) < present && h('p.bad', null, t('Entries older than {time} will be erased permanently.', { time: duration(chosen(v)) })),
+			chosen(v) > 0 && chosen(v) < present && h('p.bad', null, t('Entries older than {time} will be erased permanently.', { time: exactDuration(chosen(v)) })),
 		run: async (v) => {
 			// 0 would erase everything without a confirmation.
 			if (!(chosen(v) > 0)) throw new Error(t('The retention must be greater than 0.'));

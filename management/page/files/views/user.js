@@ -1,7 +1,7 @@
 // One user: permissions, password and tags.
 
 import { h } from '../dom.js';
-import { ask, at, get, maybe } from '../api.js';
+import { ask, at, get, readForChange } from '../api.js';
 import { mayDo } from '../access.js';
 import { action } from '../action.js';
 import { link } from '../address.js';
@@ -9,7 +9,7 @@ import { form, opener } from '../form.js';
 import { heading } from '../heading.js';
 import { permissions, topicPermissions } from '../permissions.js';
 import { t } from '../texts.js';
-import { chosen, tagFields, tagValues } from './users.js';
+import { chosen, ownDeletion, tagFields, tagValues } from './users.js';
 
 /** @typedef {import('../app.js').Context} Context */
 /** @typedef {import('../api.js').Obj} Obj */
@@ -23,37 +23,41 @@ export async function load(c) {
 	const [user, all, topics] = await Promise.all([
 		get(path),
 		get(`${path}/permissions`),
-		maybe(`${path}/topic-permissions`),
+		get(`${path}/topic-permissions`),
 	]);
-	return { user, all, topics: topics ?? [] };
+	return { user, all, topics };
 }
+
+/** @param {Context} c @param {Obj} u @returns {import('../form.js').Form} */
+const changeForm = (c, u) => ({
+	key: 'change',
+	open: t('Change password or tags'),
+	submit: t('Save user'),
+	values: tagValues(c, u.tags),
+	fields: [
+		{
+			name: 'password',
+			label: t('New password'),
+			kind: 'password',
+			help: t('Leave empty to keep the password. A new password ends the user’s web UI sessions.'),
+		},
+		...tagFields(c, u.tags),
+	],
+	beside: (v) => u.name === c.user.name && chosen(v) !== u.tags.join(',') && h('p.bad', null, t('This is your own user. Without the tag administrator, you cannot change it back.')),
+	reread: async () => {
+		const present = await readForChange(at`users/${u.name}`);
+		return { ...present, values: tagValues(c, present.value.tags) };
+	},
+	run: async (v, { value, values, condition }) => {
+		const password = v.password ? { password: v.password } : { password_hash: value.password_hash, hashing_algorithm: value.hashing_algorithm };
+		await ask('PUT', at`users/${u.name}`, { tags: chosen(v) === chosen(values) ? value.tags : chosen(v), ...password }, condition);
+		return t('Saved');
+	},
+});
 
 /** @param {Context} c @param {{user: Obj, all: Obj[], topics: Obj[]}} data */
 export function show(c, { user: u, all, topics }) {
-	/** @type {import('../form.js').Form} */
-	const change = {
-		key: 'change',
-		open: t('Change password or tags'),
-		submit: t('Save user'),
-		values: tagValues(c, u.tags),
-		fields: [
-			{
-				name: 'password',
-				label: t('New password'),
-				kind: 'password',
-				help: t('Leave empty to keep the password. A new password ends the user’s web UI sessions.'),
-			},
-			...tagFields(c, u.tags),
-		],
-		run: async (v) => {
-			await ask('PUT', at`users/${u.name}`, {
-				tags: chosen(v),
-				...(v.password ? { password: v.password } : { password_hash: u.password_hash, hashing_algorithm: u.hashing_algorithm }),
-			});
-			v.password = '';
-			return t('Saved');
-		},
-	};
+	const change = changeForm(c, u);
 	return [
 		h(
 			'div.heads',
@@ -72,7 +76,7 @@ export function show(c, { user: u, all, topics }) {
 				action(c, {
 					key: 'delete',
 					label: t('Delete user'),
-					loses: t('The permissions of {name} will be deleted, and the user’s connections will be closed.', { name: u.name }),
+					loses: [t('The permissions of {name} will be deleted, and the user’s connections will be closed.', { name: u.name }), ownDeletion(c, [u.name])],
 					run: async () => {
 						await ask('DELETE', at`users/${u.name}`);
 						location.hash = link(['users']);

@@ -2,9 +2,9 @@
 
 import { h } from '../dom.js';
 import { ask, at, get } from '../api.js';
-import { action } from '../action.js';
 import { link } from '../address.js';
-import { form, opener } from '../form.js';
+import { bulk } from '../bulk.js';
+import { form, opener, usualVHost } from '../form.js';
 import { ofVHost, restrictedTag } from '../role.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
@@ -38,7 +38,7 @@ const tags = () => [
  * The fields for the tag of a user. One who has several, or other ones, may keep them.
  * @param {Context} c
  * @param {string[]} [now]
- * @returns {import('../form.js').Field[]}
+ * @returns {import('../fields.js').Field[]}
  */
 export function tagFields(c, now = []) {
 	const { tags: kept } = tagValues(c, now);
@@ -58,56 +58,61 @@ export function tagFields(c, now = []) {
 /** What these fields begin with. @param {Context} c @param {string[]} now */
 export function tagValues(c, now) {
 	const of = now.length === 1 && c.vhosts.find((x) => now[0] === ofVHost + x.name);
-	return { tags: of ? ofVHost : now.join(','), of: (of || c.vhosts[0])?.name };
+	return { tags: of ? ofVHost : now.join(','), of: of ? of.name : usualVHost(c) };
 }
 
 /** The tags that these fields say. @param {Obj} v @returns {string} */
 export const chosen = (v) => (v.tags === ofVHost ? ofVHost + v.of : v.tags);
 
-/** Whether a new user sees only what it may use. @param {Obj} v */
-const restricts = (v) => v.tags === restrictedTag;
-
-/** @param {Context} c @param {{users: Obj, permissions: Obj[]}} data */
-export function show(c, { users, permissions }) {
-	/** @type {import('../form.js').Form} */
-	const make = {
+/** @param {Context} c @returns {import('../form.js').Form} */
+function newUser(c) {
+	const grants = (/** @type {Obj} */ v) => Boolean(v.access);
+	return {
 		key: 'user',
 		open: t('Add user'),
-		values: { ...tagValues(c, []), all: true },
+		values: (edits) => ({ ...tagValues(c, []), access: '', vhost: edits.tags === ofVHost && edits.of ? edits.of : usualVHost(c) }),
 		fields: [
 			{ name: 'name', label: t('Name'), needed: true },
 			{ name: 'password', label: t('Password'), kind: 'password', needed: true },
 			...tagFields(c),
 			{
-				name: 'own',
-				label: t('Permission pattern in virtual host {name}', { name: c.vhosts[0]?.name ?? '/' }),
+				name: 'access',
+				label: t('Permissions'),
+				kind: 'choice',
+				options: [
+					['', t('none yet')],
+					['pattern', t('for the names that match a pattern')],
+					['all', t('for everything in a virtual host')],
+				],
+				help: t('A user needs permissions to connect. You can also set them later.'),
+			},
+			{ name: 'vhost', label: t('Virtual host'), kind: 'choice', options: c.vhosts.map((x) => [x.name, x.name]), when: grants },
+			{
+				name: 'pattern',
+				label: t('Pattern'),
 				needed: true,
 				help: t('A regular expression. For example, ^orders\\. matches names that start with “orders.”'),
-				when: restricts,
+				when: (v) => v.access === 'pattern',
 			},
-			...c.vhosts.map(
-				(x, i) =>
-					/** @type {import('../form.js').Field} */ ({
-						name: 'all',
-						label: t('Grant all permissions in virtual host {name}', { name: x.name }),
-						kind: 'check',
-						help: t('A user needs permissions to connect. You can also set them later.'),
-						when: (v) => !restricts(v) && (v.tags === ofVHost ? v.of === x.name : i === 0),
-					}),
-			),
 		],
 		run: async (v) => {
-			await ask('PUT', at`users/${v.name}`, { password: v.password, tags: chosen(v) });
-			const pattern = restricts(v) ? v.own : v.all && '.*';
-			if (pattern)
-				await ask('PUT', at`permissions/${v.tags === ofVHost ? v.of : (c.vhosts[0]?.name ?? '/')}/${v.name}`, {
-					configure: pattern,
-					write: pattern,
-					read: pattern,
-				});
-			return t('Added {name}.', { name: v.name });
+			const pattern = v.access === 'all' ? '.*' : v.pattern;
+			const permissions = grants(v) ? { [v.vhost]: { configure: pattern, write: pattern, read: pattern } } : undefined;
+			await ask('PUT', at`users/${v.name}`, { password: v.password, tags: chosen(v), permissions });
+			return grants(v) ? t('Added {name}, with permissions in {vhost}.', v) : t('Added {name}, without permissions.', v);
 		},
 	};
+}
+
+/** No request succeeds after the deletion of the own user. @param {Context} c @param {Obj[]} users */
+const ownLast = (c, users) => users.toSorted((a, b) => Number(a.name === c.user.name) - Number(b.name === c.user.name));
+
+/** @param {Context} c @param {string[]} names of the users that are about to be deleted */
+export const ownDeletion = (c, names) => names.includes(c.user.name) && [' ', h('b', null, t('This deletes your own user, and ends your session.'))];
+
+/** @param {Context} c @param {{users: Obj, permissions: Obj[]}} data */
+export function show(c, { users, permissions }) {
+	const make = newUser(c);
 	return [
 		h('div.heads', null, h('h1', null, t('Users')), opener(c, make)),
 		form(c, make),
@@ -129,16 +134,14 @@ export function show(c, { users, permissions }) {
 				{ id: 'password', label: t('Password'), show: (x) => (x.password_hash ? t('set') : t('not set')) },
 			],
 			actions: (some) =>
-				(some.length > 0 || c.acts['selected delete']) &&
-				action(c, {
+				bulk(c, ownLast(c, some), {
 					key: 'selected delete',
 					label: t('Delete {n|user|{n} users}', { n: some.length }),
-					loses: t('Their permissions will be deleted, and their connections will be closed.'),
-					run: async () => {
-						await ask('POST', 'users/bulk-delete', { users: some.map((x) => x.name) });
-						c.picked.clear();
-						return t('Deleted');
-					},
+					loses: [t('Their permissions will be deleted, and their connections will be closed.'), ownDeletion(c, some.map((x) => x.name))],
+					keyOf: (x) => x.name,
+					nameOf: (x) => x.name,
+					each: (x, send) => send('DELETE', at`users/${x.name}`),
+					done: t('Deleted:'),
 				}),
 		}),
 	];

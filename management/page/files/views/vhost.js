@@ -1,7 +1,7 @@
 // One virtual host: its permissions, settings and deletion protection.
 
 import { h } from '../dom.js';
-import { ask, at, get, maybe } from '../api.js';
+import { ask, at, get, maybe, readForChange } from '../api.js';
 import { action } from '../action.js';
 import { link } from '../address.js';
 import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
@@ -10,7 +10,7 @@ import { exact } from '../format.js';
 import { form } from '../form.js';
 import { heading } from '../heading.js';
 import { permissions, topicPermissions } from '../permissions.js';
-import { administers } from '../role.js';
+import { administers, restricted } from '../role.js';
 import { t } from '../texts.js';
 import { typeField } from './vhosts.js';
 
@@ -30,10 +30,10 @@ export async function load(c) {
 		mine ? maybe(`${path}/topic-permissions`) : null,
 		maybe(at`queues/${c.path[0]}`, { page: 1, page_size: 1, disable_stats: true }),
 	]);
-	return { vhost, all, topics, queues: queues?.total_count ?? 0 };
+	return { vhost, all, topics, queues: restricted(c, vhost.name) ? undefined : queues?.total_count };
 }
 
-/** @param {Context} c @param {{vhost: Obj, all: Obj[] | null, topics: Obj[] | null, queues: number}} data */
+/** @param {Context} c @param {{vhost: Obj, all: Obj[] | null, topics: Obj[] | null, queues?: number}} data */
 export function show(c, { vhost: v, all, topics, queues }) {
 	const path = at`vhosts/${v.name}`;
 	const guard = `${path}/deletion/protection`;
@@ -51,6 +51,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 						? action(c, {
 								key: 'free',
 								label: t('Allow deletion'),
+								confirm: t('This lifts the protection: any administrator can then delete {name}.', v),
 								run: async () => {
 									await ask('DELETE', guard);
 								},
@@ -69,7 +70,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 									typed: v.name,
 									loses: t(
 										'Its {n} {n|queue|queues} and all its messages, exchanges, policies and permissions will be deleted.',
-										{ n: queues },
+										{ n: queues ?? '' },
 									),
 									run: async (send) => {
 										await send('DELETE', path);
@@ -84,7 +85,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 			null,
 			[
 				v.description,
-				t('{n} {n|queue|queues}', { n: exact(queues) }),
+				queues !== undefined && t('{n} {n|queue|queues}', { n: exact(queues) }),
 				t('default queue type: {type}', { type: v.default_queue_type }),
 				...v.tags,
 			]
@@ -103,42 +104,32 @@ export function show(c, { vhost: v, all, topics, queues }) {
 			),
 		all && permissions(c, { vhost: v.name }, all),
 		topics && topicPermissions(c, { vhost: v.name }, topics),
-		c.may('administrator') &&
-			h(
-				'section',
-				{ key: 'change' },
-				h('h2', null, t('Settings')),
-				form(c, {
-					key: 'change',
-					open: t('Save virtual host'),
-					always: true,
-					values: {
-						description: v.description,
-						tags: v.tags.join(', '),
-						default_queue_type: v.default_queue_type,
-						tracing: v.tracing,
-					},
-					fields: [
-						{ name: 'description', label: t('Description') },
-						{ name: 'tags', label: t('Tags'), help: t('Comma-separated') },
-						typeField(),
-						{
-							name: 'tracing',
-							label: t('Trace messages'),
-							kind: 'check',
-							help: t('Publishes a copy of each message to the exchange amq.rabbitmq.trace'),
-						},
-					],
-					run: async (x) => {
-						await ask('PUT', path, {
-							description: x.description,
-							tags: x.tags,
-							default_queue_type: x.default_queue_type,
-							tracing: Boolean(x.tracing),
-						});
-						return t('Saved');
-					},
-				}),
-			),
+		c.may('administrator') && h('section', { key: 'change' }, h('h2', null, t('Settings')), form(c, settingsForm(v))),
 	];
 }
+
+/** @param {Obj} vhost @returns {Obj} */
+const settingsOf = ({ description, tags, default_queue_type, tracing }) => ({ description, tags: tags.join(', '), default_queue_type, tracing });
+
+/** @param {Obj} vhost @returns {import('../form.js').Form} */
+const settingsForm = (vhost) => ({
+	key: 'change',
+	open: t('Save virtual host'),
+	always: true,
+	values: settingsOf(vhost),
+	fields: [
+		{ name: 'description', label: t('Description') },
+		{ name: 'tags', label: t('Tags'), help: t('Comma-separated') },
+		typeField(),
+		{ name: 'tracing', label: t('Trace messages'), kind: 'check', help: t('Publishes a copy of each message to the exchange amq.rabbitmq.trace') },
+	],
+	reread: async () => {
+		const present = await readForChange(at`vhosts/${vhost.name}?disable_stats=true`);
+		return { ...present, values: settingsOf(present.value) };
+	},
+	run: async (v, { values, condition }) => {
+		const changed = Object.keys(values).filter((name) => v[name] !== values[name]);
+		await ask('PUT', at`vhosts/${vhost.name}`, Object.fromEntries(changed.map((name) => [name, v[name]])), condition);
+		return t('Saved');
+	},
+});

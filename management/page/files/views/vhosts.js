@@ -13,7 +13,7 @@ import { t } from '../texts.js';
 
 export const title = () => t('Virtual hosts');
 
-/** What queues are that are declared without a type. @returns {import('../form.js').Field} */
+/** What queues are that are declared without a type. @returns {import('../fields.js').Field} */
 export const typeField = () => ({
 	name: 'default_queue_type',
 	label: t('Default queue type'),
@@ -40,14 +40,16 @@ export function show(c, data) {
 			{ name: 'description', label: t('Description') },
 			{ name: 'tags', label: t('Tags'), help: t('Comma-separated') },
 			typeField(),
+			{ name: 'grant', label: t('Give me all permissions in it'), kind: 'check', help: t('You need them to add queues or to read messages. You can also set them later.') },
 		],
 		run: async (v) => {
 			await ask('PUT', at`vhosts/${v.name}`, {
 				description: v.description ?? '',
 				tags: v.tags ?? '',
 				default_queue_type: v.default_queue_type,
+				grant_creator: Boolean(v.grant),
 			});
-			return t('Added {name}. You have all permissions in it.', { name: v.name });
+			return t('Added {name}.', { name: v.name });
 		},
 	};
 	return [
@@ -56,6 +58,7 @@ export function show(c, data) {
 		table(c, data, {
 			name: 'vhosts',
 			key: (x) => x.name,
+			hidden: !c.may('monitoring') && t('You see only the virtual hosts in which you have permissions.'),
 			columns: [
 				{
 					id: 'name',
