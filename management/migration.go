@@ -2,7 +2,8 @@ package management
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"io"
 	"net/http"
 	"path"
@@ -11,6 +12,7 @@ import (
 
 	"warren/management/api"
 	"warren/management/definitions"
+	"warren/management/resource"
 	"warren/mq"
 )
 
@@ -62,9 +64,8 @@ func withoutBody[Result any](m Migration, do func(Migration, context.Context) (R
 func withBody[Body, Result any](m Migration, do func(Migration, context.Context, Body) (Result, error)) migrationAction {
 	return func(ctx context.Context, r *http.Request) (any, error) {
 		var body Body
-		d := json.NewDecoder(r.Body)
-		d.DisallowUnknownFields()
-		if d.Decode(&body) != nil { // the error could quote a password
+		d := jsontext.NewDecoder(r.Body, resource.BodyOptions)
+		if jsonv2.UnmarshalDecode(d, &body, resource.BodyOptions) != nil { // the error could quote a password
 			return nil, api.Refused(api.ExitUsage, "the body must be a JSON object with the fields that /api/warren/openapi.json lists")
 		}
 		return do(m, ctx, body)

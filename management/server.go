@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 	"time"
 
 	"warren/internal/socket"
+	"warren/internal/typed"
+	"warren/management/amount"
 	"warren/management/api"
 	"warren/management/budget"
 	"warren/management/command"
@@ -167,15 +170,14 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 		writeHealth(w, http.StatusForbidden, "failed", "the status is available only to clients on the node's own host, and not through a proxy")
 		return
 	}
-	maxQueues := command.QueuesShown
-	if q := r.URL.Query().Get("queues"); q != "" {
-		n, err := strconv.Atoi(q)
-		if err != nil || n < 0 || n > command.QueuesShownMax {
-			writeHealth(w, http.StatusBadRequest, "failed", fmt.Sprintf("queues must be a number from 0 to %d", command.QueuesShownMax))
-			return
-		}
-		maxQueues = n
+
+	n, err := amount.Parse("queues", cmp.Or(r.URL.Query().Get("queues"), strconv.Itoa(command.QueuesShown)), typed.Count, 0, command.QueuesShownMax)
+	if err != nil {
+		writeHealth(w, http.StatusBadRequest, "failed", err.Error())
+		return
 	}
+
+	maxQueues := int(n)
 	if maxQueues > 0 && isFromOtherAccount(r) {
 		maxQueues = 0
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/typed"
 	"warren/internal/typo"
 	"warren/mq/fieldtable"
 )
@@ -144,6 +145,15 @@ func (o Object) Boolean(key string, fallback bool) bool {
 		o.Fail(key, "must be true or false")
 	}
 	return b
+}
+
+// OwnBoolean is like Boolean, for a key that RabbitMQ lacks. Its value can also be a text such as "no".
+func (o Object) OwnBoolean(key string, fallback bool) bool {
+	text, _ := o.values[key].(string)
+	if on, err := typed.Bool(text); err == nil {
+		o.values[key] = on
+	}
+	return o.Boolean(key, fallback)
 }
 
 // Number returns the key's value, which must be between minValue and maxValue, and reports whether it is

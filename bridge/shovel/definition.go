@@ -188,7 +188,7 @@ func (d *definition) parseDestination(o jsonkey.Object) {
 		return
 	}
 	d.properties = parseProperties(o.Nested(o.OrLegacy("dest-publish-properties", "publish-properties")))
-	d.deduplicate, d.dedupKey = o.Boolean("deduplicate", true), o.Name("dedup-key")
+	d.deduplicate, d.dedupKey = o.OwnBoolean("deduplicate", true), o.Name("dedup-key")
 	if d.dedupKey != "" && (!d.deduplicate || d.ackMode != pump.OnConfirm) {
 		o.Fail("dedup-key", "needs the ack-mode on-confirm, and deduplicate must not be false")
 	}

@@ -96,7 +96,15 @@ type input struct {
 }
 
 func TestEveryTypedInputReadsTheSameForms(t *testing.T) {
-	for _, in := range slices.Concat(keyInputs(t), flagInputs(rootCommand()), argumentInputs(), timeInputs(), commandInputs(t)) {
+	cfg := nodeConfig(t)
+	startNode(t, cfg)
+
+	inputs := slices.Concat(
+		keyInputs(t), flagInputs(rootCommand()), argumentInputs(), timeInputs(),
+		httpInputs(t, "http://"+cfg.HTTPListen),
+		commandInputs(t, cfg.DataDir), // last, because its limits raise alarms
+	)
+	for _, in := range inputs {
 		accepted := 0
 		for text, plain := range in.forms.meanings {
 			want, err := in.read(plain)
@@ -253,8 +261,7 @@ func timeInputs() []input {
 }
 
 // commandInputs lists the values that a node reads. Their effect is in the output of a second command.
-func commandInputs(t *testing.T) (inputs []input) {
-	dir := startNode(t)
+func commandInputs(t *testing.T, dir string) (inputs []input) {
 	runCtl := func(line, text string) (string, error) {
 		args := strings.Fields("ctl -q --data-dir " + dir + " " + line)
 		for i := range args {
@@ -273,6 +280,9 @@ func commandInputs(t *testing.T) (inputs []input) {
 		{`set_vhost_limits {"max-bytes":"VALUE"}`, "list_vhost_limits", formsOfUnit[typed.Bytes]},
 		{`set_user_limits guest {"max-channels":"VALUE"}`, "list_user_limits --user guest", formsOfUnit[typed.Count]},
 		{`set_policy p p {"max-length":1} --priority VALUE`, "list_policies", formsOfUnit[typed.Count]},
+		{"find_message id --limit VALUE", "list_vhosts", formsOfUnit[typed.Count]},
+		{"list_messages q --count VALUE", "list_vhosts", formsOfUnit[typed.Count]},
+		{"move_messages q --to-queue other --rate VALUE", "list_vhosts", formsOfUnit[typed.Count]},
 	} {
 		inputs = append(inputs, input{c.set, c.forms, func(text string) (any, error) {
 			if _, err := runCtl(c.set, text); err != nil {
@@ -296,26 +306,29 @@ func TestOptionsOfCtlDeclareTheirUnits(t *testing.T) {
 	}
 }
 
-// startNode runs a node until the test ends, and returns its directory.
-func startNode(t *testing.T) string {
+func nodeConfig(t *testing.T) settings.Config {
 	cfg := settings.Default()
 	cfg.DataDir, cfg.Name, cfg.MetricsListen = t.TempDir(), "node1", ""
 	cfg.AMQPListen, cfg.HTTPListen, cfg.ClusterListen = harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t)
 	cfg.LogFileBytes, cfg.BallastBytes = 4<<20, 1<<20
+	return cfg
+}
 
+// startNode runs a node until the test ends.
+func startNode(t *testing.T, cfg settings.Config) {
 	ctx, cancel := context.WithCancel(context.Background())
-	runErr := make(chan error, 1)
-	go func() { runErr <- node.Run(ctx, cfg, slog.New(slog.DiscardHandler)) }()
-	t.Cleanup(func() { cancel(); <-runErr })
+	var runErr error
+	stopped := make(chan struct{}, 1)
+	go func() { runErr = node.Run(ctx, cfg, slog.New(slog.DiscardHandler)); stopped <- struct{}{} }()
+	t.Cleanup(func() { cancel(); <-stopped })
 
-	for tick := time.Tick(5 * time.Millisecond); len(runErr) == 0; <-tick {
+	for tick := time.Tick(5 * time.Millisecond); len(stopped) == 0; <-tick {
 		if _, err := os.Stat(filepath.Join(cfg.DataDir, api.ControlFileName)); err != nil {
 			continue
 		}
 		if _, err := run(t, "ctl", "--data-dir", cfg.DataDir, "await_startup"); err == nil {
-			return cfg.DataDir
+			return
 		}
 	}
-	t.Fatal("the node has stopped")
-	return ""
+	t.Fatalf("the node has stopped: %v", runErr)
 }

@@ -92,6 +92,9 @@ type Replay struct {
 	// The messages were acknowledged from FromMs to UntilMs. Both are 0 if there are none.
 	FromMs  int64 `json:"from"`
 	UntilMs int64 `json:"until"`
+	// The period that an HTTP request has asked for, which it may have given as texts.
+	AskedSinceMs int64 `json:"asked_since,omitempty"`
+	AskedUntilMs int64 `json:"asked_until,omitempty"`
 	// Remaining copies are sent without a further request. A dry run has none.
 	Remaining uint64 `json:"remaining"`
 }

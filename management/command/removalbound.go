@@ -3,9 +3,11 @@ package command
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"warren/fsm/meta"
 	"warren/internal/typed"
+	"warren/management/amount"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -28,9 +30,9 @@ type Bound struct {
 
 // ParseBound reads the value of an option or a parameter. It refuses an empty one, which an unset variable gives.
 func ParseBound(name, text string) (Bound, error) {
-	n, err := typed.Integer(text)
-	if err != nil || n < 0 {
-		return Bound{}, api.Refused(api.ExitUsage, "%s must be a number from 0, not '%s'", name, text)
+	n, err := amount.Parse(name, text, typed.Count, 0, math.MaxInt64)
+	if err != nil {
+		return Bound{}, api.Refused(api.ExitUsage, "%v", err)
 	}
 	return Bound{IsSet: true, max: n}, nil
 }

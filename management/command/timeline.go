@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
@@ -198,14 +199,24 @@ func fetchOnce(ctx context.Context, l *Line) (api.Reply, error) {
 	return l.Call(ctx, l.requestAnyVHost())
 }
 
+func parseMatchLimit(text string) (int, error) {
+	n, err := typed.Integer(text)
+	switch {
+	case text == "all":
+		return math.MaxInt, nil
+	case typed.IsAmbiguous(err):
+		return 0, client.Fail(api.ExitUsage, "--limit: %v", err)
+	case err != nil || n < 1:
+		return 0, client.Fail(api.ExitUsage, "--limit must be a positive number or all, not '%s'", output.Printable(text))
+	}
+	return int(min(n, math.MaxInt)), nil
+}
+
 // fetchMatches reads the records in pages, the latest first, so that the node never holds more than one.
 func fetchMatches(ctx context.Context, l *Line) (api.Reply, error) {
-	limit, err := strconv.Atoi(cmp.Or(l.option("limit"), strconv.Itoa(timeline.MatchesMax)))
-	if l.option("limit") == "all" {
-		limit, err = math.MaxInt, nil
-	}
-	if err != nil || limit < 1 {
-		return api.Reply{}, client.Fail(api.ExitUsage, "--limit must be a positive number or all, not '%s'", output.Printable(l.option("limit")))
+	limit, err := parseMatchLimit(cmp.Or(l.option("limit"), strconv.Itoa(timeline.MatchesMax)))
+	if err != nil {
+		return api.Reply{}, err
 	}
 
 	var pages [][]api.Row

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -66,6 +67,25 @@ func (o *Object) Table(key string) mq.Table            { return o.table(key) }
 func (o *Object) QueueArguments() mq.Table {
 	o.checkSettings("arguments", "x-")
 	return o.table("arguments")
+}
+
+// ExchangeArguments returns the table "arguments" of an exchange, with a number for each text such as 90min.
+func (o *Object) ExchangeArguments() mq.Table {
+	args := o.table("arguments")
+	for i, f := range args {
+		unit, isTyped := exchangeUnits[f.Key]
+		text, _ := f.Value.(string)
+		if !isTyped || strings.Trim(text, "0123456789") == "" { // digits have the meaning that RabbitMQ gives them
+			continue
+		}
+
+		if n, err := unit.Parse(text); err == nil {
+			args[i].Value = n
+		} else if typed.IsAmbiguous(err) {
+			o.errs.add(o.line, "%s: %s: %v", o.description, f.Key, err)
+		}
+	}
+	return args
 }
 
 // PolicyDefinition is like QueueArguments, for the table "definition" of a policy.

@@ -6,11 +6,15 @@ import (
 	"maps"
 	"slices"
 
+	queueargs "warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/typed"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
+
+// exchangeUnits has the numeric arguments of exchanges.
+var exchangeUnits = map[string]typed.Unit{queueargs.HistoryLength: typed.Count, queueargs.CacheSize: typed.Count, queueargs.CacheTTL: typed.Milliseconds}
 
 // spelling returns how a JSON number or string was written.
 func spelling(v any) (text string, ok bool) {

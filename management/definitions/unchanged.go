@@ -9,11 +9,14 @@ import (
 
 // An import leaves an existing exchange as it is, and so a queue unless it updates queues. It names those that differ.
 
+// UpdateAdvice ends the line about a queue in Plan.Unchanged.
+const UpdateAdvice = "To change it, use import_definitions --update"
+
 func (p *Plan) compareQueue(r *record, q *meta.Queue) {
 	d := p.readDeclarationOf(r.withoutErrors(), q)
 	differences := meta.CompareDeclarations(q.Durable, q.Args, d.Durable, d.Args)
 	differences = appendIfDifferent(differences, "auto_delete", q.AutoDelete, d.AutoDelete)
-	p.recordUnchanged(r, differences, "To change it, use import_definitions --update")
+	p.recordUnchanged(r, differences, UpdateAdvice)
 }
 
 func (p *Plan) compareExchange(r *record, x *meta.Exchange) {

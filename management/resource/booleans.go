@@ -26,8 +26,8 @@ func (q *request) checkBoolParams(names ...string) error {
 	return nil
 }
 
-// bodyOptions decode like encoding/json with UseNumber and DisallowUnknownFields. A Boolean can also be a text.
-var bodyOptions = jsonv2.JoinOptions(
+// BodyOptions decode like encoding/json with UseNumber and DisallowUnknownFields. A Boolean can also be a text.
+var BodyOptions = jsonv2.JoinOptions(
 	json.DefaultOptionsV1(),
 	jsonv2.RejectUnknownMembers(true),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(jsonv2.UnmarshalFromFunc(decodeBool), jsonv2.UnmarshalFromFunc(decodeNumber))),

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
+	"warren/management/amount"
 	"warren/management/api"
 )
 
@@ -62,17 +65,18 @@ func listDeadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 
 func (q *request) caller() api.Caller { return api.Caller{User: q.operator.User} }
 
-// uintParam parses a numeric query parameter, which must not exceed limit.
-func (q *request) uintParam(name string, fallback, limit uint64) (uint64, error) {
+// amountParam reads a parameter of the query that counts units, and must not exceed limit.
+func (q *request) amountParam(name string, unit typed.Unit, fallback, limit int64) (uint64, error) {
 	text := q.URL.Query().Get(name)
 	if text == "" {
-		return fallback, nil
+		return uint64(fallback), nil
 	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n > limit {
-		return 0, badRequest("%s must be a number from 0 to %d, not '%s'", name, limit, text)
+
+	n, err := amount.Parse(name, text, unit, 0, limit)
+	if err != nil {
+		return 0, badRequest("%v", err)
 	}
-	return n, nil
+	return uint64(n), nil
 }
 
 // browseQueue lists messages of a queue without affecting them.
@@ -94,14 +98,14 @@ func browseQueue(q *request) (any, error) {
 	default:
 		return nil, badRequest("order must be oldest, newest or due, not '%s'", order)
 	}
-	if req.From, err = q.uintParam("from", 0, ^uint64(0)); err != nil {
+	if req.From, err = q.amountParam("from", typed.Count, 0, math.MaxInt64); err != nil {
 		return nil, err
 	}
-	count, err := q.uintParam("count", browseCountDefault, browseCountMax)
+	count, err := q.amountParam("count", typed.Count, browseCountDefault, browseCountMax)
 	if err != nil {
 		return nil, err
 	}
-	truncate, err := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
+	truncate, err := q.amountParam("truncate", typed.Bytes, browsePayloadBytes, browsePayloadMax)
 	if err != nil {
 		return nil, err
 	}

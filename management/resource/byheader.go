@@ -2,6 +2,7 @@ package resource
 
 import (
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq/format"
 )
@@ -44,7 +45,7 @@ func countMessages(q *request, x *meta.Queue) (_ any, err error) {
 		return nil, err
 	}
 
-	values, err := q.uintParam("count", browseCountDefault, browseCountMax)
+	values, err := q.amountParam("count", typed.Count, browseCountDefault, browseCountMax)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"warren/internal/typed"
@@ -115,15 +114,21 @@ func importDefinitions(q *request) (any, error) {
 
 // importPlan has the lines that import_definitions --dry-run prints.
 type importPlan struct {
-	ID        string   `json:"id"` // a hash of the other fields
-	Create    []string `json:"create"`
-	Update    []string `json:"update"`
-	Skip      []string `json:"skip"`
-	EndsLogin bool     `json:"ends_login"` // the operator's password would change, or the tags would not allow the API
+	ID          string   `json:"id"` // a hash of the other fields
+	Create      []string `json:"create"`
+	Update      []string `json:"update"`
+	Skip        []string `json:"skip"`
+	EndsLogin   bool     `json:"ends_login"`   // the operator's password would change, or the tags would not allow the API
+	NeedsUpdate bool     `json:"needs_update"` // a queue is skipped that the parameter update would change
 }
 
 func (q *request) describePlan(plan *definitions.Plan) importPlan {
-	d := importPlan{Create: []string{}, Update: []string{}, Skip: cloneNonNil(slices.Concat(plan.Skipped, plan.Unchanged))}
+	d := importPlan{Create: []string{}, Update: []string{}, Skip: cloneNonNil(plan.Skipped)}
+	for _, line := range plan.Unchanged {
+		line, isQueue := strings.CutSuffix(line, " "+definitions.UpdateAdvice) // a client has its own way to ask for that
+		d.Skip, d.NeedsUpdate = append(d.Skip, line), d.NeedsUpdate || isQueue
+	}
+
 	for _, line := range plan.Changes() {
 		if rest, isNew := strings.CutPrefix(line, "Create: "); isNew {
 			d.Create = append(d.Create, rest)

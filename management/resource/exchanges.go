@@ -82,7 +82,7 @@ func exchangeRef(x *meta.Exchange) api.ObjectRef {
 func putExchange(q *request, b *definitions.Object) (any, error) {
 	op := mq.ExchangeDeclare{
 		Name: q.PathValue("exchange"), Type: b.Text("type"), Durable: b.Flag("durable"), AutoDelete: b.Flag("auto_delete"),
-		Internal: b.Flag("internal"), Args: b.Table("arguments"),
+		Internal: b.Flag("internal"), Args: b.ExchangeArguments(),
 	}
 	if op.Type == "" {
 		op.Type = "direct"

@@ -23,6 +23,10 @@ func listGroups(q *request) (any, error) {
 	for _, m := range st.Members {
 		names[m.ID] = m.Name
 	}
+	if err := q.checkBoolParams("count_queues"); err != nil {
+		return nil, err
+	}
+
 	replicaStats := replicasByGroup(q.node.Status.Figures(q.ctx))
 	out := []object{}
 	for _, g := range st.Groups {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/column"
 	"warren/management/command"
@@ -130,14 +131,18 @@ func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 	if page == "" {
 		return 0, 0, false, nil
 	}
-	number, err = strconv.Atoi(page)
-	if perPage = pageSizeDefault; size != "" && err == nil {
-		perPage, err = strconv.Atoi(size)
-	}
-	if err != nil {
+
+	n, pageErr := typed.Integer(page)
+	items, sizeErr := typed.Integer(cmp.Or(size, strconv.Itoa(pageSizeDefault)))
+	switch err := cmp.Or(pageErr, sizeErr); {
+	case typed.IsAmbiguous(err):
+		return 0, 0, false, badRequest("Pagination parameters are invalid: %v", err)
+	case err != nil:
 		return 0, 0, false, badRequest("Pagination parameters are invalid")
 	}
-	if number < 1 || number > pagesMax || perPage < 1 || perPage > pageSizeMax {
+
+	number, perPage = int(n), int(items)
+	if n < 1 || n > pagesMax || items < 1 || items > pageSizeMax {
 		return 0, 0, false, &httpError{
 			http.StatusBadRequest, "invalid_pagination_parameters",
 			fmt.Sprintf("Invalid pagination parameters: page number %d, page size %d; a page has 1 to %d items", number, perPage, pageSizeMax),

@@ -14,7 +14,8 @@ import (
 
 	"warren/amqp/wire"
 	"warren/fsm/meta"
-	"warren/internal/jsonnumber"
+	"warren/internal/timetext"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/definitions"
@@ -407,7 +408,6 @@ func editProperties(p basic.Properties, o *definitions.Object, remove []string) 
 	editString(basic.HasCorrelationID, "correlation_id", &p.CorrelationID)
 	editString(basic.HasReplyTo, "reply_to", &p.ReplyTo)
 	editString(basic.HasExpiration, "expiration", &p.Expiration)
-	p.Expiration = jsonnumber.Normalize(p.Expiration)
 	editString(basic.HasMessageID, "message_id", &p.MessageID)
 	editString(basic.HasType, "type", &p.Type)
 	editString(basic.HasUserID, "user_id", &p.UserID)
@@ -421,9 +421,33 @@ func editProperties(p basic.Properties, o *definitions.Object, remove []string) 
 		p.Present &^= basic.HasTimestamp
 	}
 	if o.Has("timestamp") {
-		p.Timestamp, p.Present = time.Unix(o.Int("timestamp", 0), 0), p.Present|basic.HasTimestamp
+		p.Timestamp, p.Present = readTimestamp(o), p.Present|basic.HasTimestamp
+	}
+
+	if o.Has("expiration") && err == nil {
+		p.Expiration, err = spellExpiration(p.Expiration)
 	}
 	return p, err
+}
+
+// readTimestamp reads a time, or the seconds since the Unix epoch.
+func readTimestamp(o *definitions.Object) time.Time {
+	if t, err := timetext.Moment(o.Text("timestamp"), time.UTC); err == nil {
+		return t
+	}
+	return time.Unix(o.Int("timestamp", 0), 0)
+}
+
+// spellExpiration converts a duration to milliseconds. Digits stay as they are, and so does a text that publishing refuses.
+func spellExpiration(text string) (string, error) {
+	ms, err := typed.Milliseconds.Parse(text)
+	switch {
+	case typed.IsAmbiguous(err):
+		return "", badRequest("expiration: %v", err)
+	case err != nil, strings.Trim(text, "0123456789") == "":
+		return text, nil
+	}
+	return strconv.FormatInt(ms, 10), nil
 }
 
 // ackModes maps a request's ackmode to the verdict for the fetched messages.

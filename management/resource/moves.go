@@ -54,8 +54,8 @@ func (q *request) decodeBody(dst any) error {
 	if err != nil {
 		return err
 	}
-	d := jsontext.NewDecoder(bytes.NewReader(text), bodyOptions)
-	if err := jsonv2.UnmarshalDecode(d, dst, bodyOptions); err != nil {
+	d := jsontext.NewDecoder(bytes.NewReader(text), BodyOptions)
+	if err := jsonv2.UnmarshalDecode(d, dst, BodyOptions); err != nil {
 		return &httpError{400, "not_json", err.Error()}
 	}
 	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {

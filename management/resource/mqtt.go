@@ -3,6 +3,7 @@ package resource
 import (
 	"cmp"
 
+	"warren/internal/typed"
 	"warren/management/api"
 )
 
@@ -29,11 +30,11 @@ func mqttRoutes() []route {
 }
 
 func (q *request) parseMQTTQuery() (api.MQTTQuery, error) {
-	count, countErr := q.uintParam("count", browseCountDefault, browseCountMax)
+	count, countErr := q.amountParam("count", typed.Count, browseCountDefault, browseCountMax)
 	if countErr == nil && count == 0 {
 		countErr = badRequest("count must be 1 or more")
 	}
-	truncate, truncateErr := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
+	truncate, truncateErr := q.amountParam("truncate", typed.Bytes, browsePayloadBytes, browsePayloadMax)
 	params := q.URL.Query()
 	return api.MQTTQuery{
 		VHost: q.PathValue("vhost"), Filter: params.Get("filter"), From: params.Get("from"), Count: int(count), BodyBytes: int(truncate),

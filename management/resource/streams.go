@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"warren/fsm/meta"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/management/column"
 	"warren/mq"
@@ -146,10 +147,10 @@ func listStreamReaders(q *request, x *meta.Queue) (any, error) {
 }
 
 func browseStream(q *request, x *meta.Queue) (any, error) {
-	offset, offsetErr := q.uintParam("offset", 0, math.MaxUint64)
+	offset, offsetErr := q.amountParam("offset", typed.Count, 0, math.MaxInt64)
 	timeMs, timeErr := q.timeParam("time")
-	count, countErr := q.uintParam("count", browseCountDefault, browseCountMax)
-	truncate, truncateErr := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
+	count, countErr := q.amountParam("count", typed.Count, browseCountDefault, browseCountMax)
+	truncate, truncateErr := q.amountParam("truncate", typed.Bytes, browsePayloadBytes, browsePayloadMax)
 	if err := cmp.Or(offsetErr, timeErr, countErr, truncateErr); err != nil {
 		return nil, err
 	}

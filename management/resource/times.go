@@ -9,6 +9,7 @@ import (
 
 	"warren/internal/jsonnumber"
 	"warren/internal/timetext"
+	"warren/internal/typed"
 )
 
 // now returns the cluster's time.
@@ -18,15 +19,23 @@ func (q *request) now() time.Time { return q.node.Metadata.Clock().Now() }
 func (q *request) timeParam(name string) (ms int64, err error) {
 	text := q.URL.Query().Get(name)
 	if strings.Trim(text, "0123456789") == "" {
-		n, err := q.uintParam(name, 0, math.MaxInt64)
+		n, err := q.amountParam(name, typed.Count, 0, math.MaxInt64)
 		return int64(n), err
 	}
 
-	t, err := timetext.Past(name, text, q.now())
+	t, err := timetext.Past(name, inZone(text, q.URL.Query().Get("zone")), q.now())
 	if err != nil {
 		return 0, badRequest("%v", err)
 	}
 	return max(t.UnixMilli(), 0), nil
+}
+
+// inZone adds a zone to a time that names none. An age, and a time with a zone, stay as they are.
+func inZone(text, zone string) string {
+	if _, err := timetext.Past("", text+" Etc/UTC", time.Time{}); err != nil || zone == "" {
+		return text
+	}
+	return text + " " + zone
 }
 
 // timeField is a time as package timetext reads it. JSON can also give it in milliseconds since the Unix epoch.

@@ -12,6 +12,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/jsonnumber"
 	"warren/internal/timetext"
+	"warren/internal/typed"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -40,7 +41,7 @@ func (q *request) trashIDFromPath() (mq.TrashID, error) {
 }
 
 func listTrash(q *request) (any, error) {
-	limit, err := q.uintParam("limit", trashLimitDefault, trashLimitMax)
+	limit, err := q.amountParam("limit", typed.Count, trashLimitDefault, trashLimitMax)
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +83,7 @@ func emptyTrash(q *request) (any, error) {
 
 type retentionBody struct {
 	RetentionMs *jsonnumber.Milliseconds `json:"retention_ms"`
+	DryRun      bool                     `json:"dry_run,omitempty"`
 }
 
 func setTrashRetention(q *request) (any, error) {
@@ -93,6 +95,10 @@ func setTrashRetention(q *request) (any, error) {
 	const msMax = math.MaxInt64 / jsonnumber.Milliseconds(time.Millisecond)
 	if b.RetentionMs == nil || *b.RetentionMs < 0 || *b.RetentionMs > msMax {
 		return nil, badRequest("'retention_ms' must be 0, which erases the trash and turns it off, or from a second to ten years")
+	}
+	if b.DryRun {
+		q.isDryRun = true
+		return b, nil
 	}
 	return nil, q.node.Trash.SetRetention(q.ctx, time.Duration(*b.RetentionMs)*time.Millisecond)
 }
@@ -110,6 +116,7 @@ func undoTrashEntry(q *request, id mq.TrashID) (any, error) {
 type replayBody struct {
 	Since  timeField `json:"since"`
 	Until  timeField `json:"until"`
+	Zone   string    `json:"zone"`
 	Header *string   `json:"header"`
 	To     string    `json:"to"`
 	Force  bool      `json:"force"`
@@ -122,7 +129,7 @@ func replayQueue(q *request, x *meta.Queue) (any, error) {
 		return nil, err
 	}
 
-	sinceMs, untilMs, err := timetext.Period(string(b.Since), string(b.Until), q.now())
+	sinceMs, untilMs, err := timetext.Period(inZone(string(b.Since), b.Zone), inZone(string(b.Until), b.Zone), q.now())
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}
@@ -131,5 +138,11 @@ func replayQueue(q *request, x *meta.Queue) (any, error) {
 	if options.Header, err = parseHeaderMatch(b.Header); err != nil {
 		return nil, err
 	}
-	return q.node.Trash.Replay(q.ctx, q.caller(), x, options)
+
+	replay, err := q.node.Trash.Replay(q.ctx, q.caller(), x, options)
+	replay.AskedSinceMs = max(sinceMs, 0)
+	if untilMs != math.MaxInt64 {
+		replay.AskedUntilMs = max(untilMs, 0)
+	}
+	return replay, err
 }

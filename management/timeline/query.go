@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/timetext"
 	"warren/internal/typed"
+	"warren/management/amount"
 )
 
 const (
@@ -51,11 +52,9 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 		}
 	}
 
-	q.Limit, err = strconv.Atoi(cmp.Or(option("limit"), strconv.Itoa(limitDefault)))
-	if err != nil || q.Limit < 1 || q.Limit > limitMax {
-		return q, fmt.Errorf("limit must be a number from 1 to %d, not '%s'", limitMax, option("limit"))
-	}
-	return q, nil
+	limit, err := amount.Parse("limit", cmp.Or(option("limit"), strconv.Itoa(limitDefault)), typed.Count, 1, limitMax)
+	q.Limit = int(limit)
+	return q, err
 }
 
 // selects reports whether an event matches. The events of a queue include those that can affect any queue.

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"warren/internal/typed"
+	"warren/management/amount"
 )
 
 const (
@@ -56,10 +59,11 @@ func ParseSearch(id, vhost string, option func(name string) string) (s Search, e
 		return s, fmt.Errorf("an ID has at most %d bytes", idBytesMax)
 	}
 
-	s.Limit, err = strconv.Atoi(cmp.Or(option("limit"), strconv.Itoa(MatchesMax)))
-	if err != nil || s.Limit < 1 || s.Limit > PageMax {
-		return s, fmt.Errorf("limit must be a number from 1 to %d, not '%s'", PageMax, option("limit"))
+	limit, err := amount.Parse("limit", cmp.Or(option("limit"), strconv.Itoa(MatchesMax)), typed.Count, 1, PageMax)
+	if err != nil {
+		return s, err
 	}
+	s.Limit = int(limit)
 
 	if before := option("before"); before != "" {
 		_, err = fmt.Sscanf(before, cursorFormat, &s.Before.TimeMs, &s.Before.Place)

@@ -57,6 +57,7 @@ func apiCalls() []apiCall {
 		{"POST /api/warren/trash/{entry}/undo", `{"force":true,"dry_run":true}`, 200}, {"POST /api/warren/trash/{entry}/undo", `{"join_vhost":true}`, 400},
 		{"DELETE /api/warren/trash/{entry}", "", 204}, {"DELETE /api/warren/trash/{entry}", "", 404}, {"DELETE /api/warren/trash", "", 204},
 		{"PUT /api/warren/trash/retention", `{"retention_ms":3600000}`, 204}, {"PUT /api/warren/trash/retention", `{"retention_ms":1}`, 400},
+		{"PUT /api/warren/trash/retention", `{"retention_ms":"90min","dry_run":"yes"}`, 200},
 		{"POST /api/warren/queues/{vhost}/{queue}/replay", `{"since":0,"to":"{first}.idle"}`, 200}, {"POST /api/warren/queues/{vhost}/{queue}/replay", `{"since":2,"until":1}`, 400},
 		{"GET /api/warren/waiting/{vhost}", "", 200}, {"DELETE /api/warren/waiting/{vhost}/{queue}", "", 200},
 		{"GET " + delayed, "", 200}, {"POST " + delayed + "/{position}/send", "", 204}, {"DELETE " + delayed + "/{position}", "", 204},
@@ -70,6 +71,7 @@ func apiCalls() []apiCall {
 		{"POST /api/warren/policies/preview", `{"vhost":"{vhost}","name":"p","pattern":".","definition":{"max-length":7}}`, 200},
 		{"POST /api/warren/policies/preview", `{"vhost":"{vhost}","name":"{name}","operator":true,"delete":true}`, 200},
 		{"POST /api/warren/definitions/preview", `{"policies":[{"vhost":"{vhost}","name":"p","pattern":".","definition":{"max-length":7}}]}`, 200},
+		{"POST /api/definitions", `{"policies":[]}`, 204},
 		{"GET /api/warren/changes", "", 200}, {"GET /api/warren/changes", "vhost={vhost}&page=1&page_size=2&sort=user&sort_reverse=true", 200},
 		{"GET /api/warren/timeline", "", 200}, {"GET /api/warren/timeline", "since=soon", 400},
 		{"GET /api/warren/timeline", "vhost={vhost}&queue={first}.q&since=1h&until=0s&kind=change&incidents=false&limit=5", 200},
@@ -161,6 +163,14 @@ func checkResponse(t *testing.T, d *openapitest.Document, o *openapitest.Operati
 			t.Errorf("%s %s: %v\nin %.600s", o.Method, target, err, text)
 		}
 	}
+}
+
+func TestImportResultMatchesTheOpenAPIDocument(t *testing.T) {
+	d, n := openapitest.Load(t), nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
+	o, target := d.Operation("POST /api/definitions"), n.HTTP+"/api/definitions?update=true"
+
+	checkResponse(t, d, o, target, `{"exchanges":[{"vhost":"/","name":"x","type":"direct"}]}`, true, http.StatusNoContent)
+	checkResponse(t, d, o, target, `{"exchanges":[{"vhost":"/","name":"x","type":"topic"}]}`, true, http.StatusOK)
 }
 
 func TestOpenAPIServerURLsWithPathPrefix(t *testing.T) {
