@@ -77,7 +77,7 @@ func editCases() map[string]editCase {
 		"#/policies edit operator-policies": policyCase("operator-policies/shop/cap"),
 		"#/limits edit vhost-limits":        {"value", "71", putting("vhost-limits/shop/max-queues", object{"value": 72}), nil, "vhost-limits/shop", []string{":71"}},
 		"#/limits edit user-limits":         {"value", "7", putting("user-limits/eve/max-channels", object{"value": 8}), nil, "user-limits/eve", []string{":7"}},
-		"#/trash retention":                 {"retention", "3", putting("warren/trash/retention", object{"retention_ms": 2 * 86400000}), nil, "warren/trash", []string{"259200000"}},
+		"#/trash retention":                 {"retention", "3d", putting("warren/trash/retention", object{"retention_ms": 2 * 86400000}), nil, "warren/trash", []string{"259200000"}},
 		"#/users change": {
 			"tags", "policymaker", putting("users/eve", object{"password": "eve", "tags": "monitoring"}), nil, "users/eve", []string{`["policymaker"]`},
 		},

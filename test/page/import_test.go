@@ -40,6 +40,8 @@ func TestImportsHaveAPlan(t *testing.T) {
 	const eve = `"users": [{"name": "eve", "tags": ["management"]}], "permissions": [{"user": "eve", "vhost": "shop", "configure": "", "write": "^orders$", "read": ""}]`
 	s.chooseFile(`{` + eve + `, "queues": [{"name": "orders", "vhost": "shop", "arguments": {"x-max-length": 2}}, {"name": "new", "vhost": "shop"}]}`)
 	s.waitForText("queue 'orders' in vhost 'shop' differs from the file")
+	s.waitForText("To change the skipped queues, import the file with “Also change")
+	s.waitUntil("!document.querySelector('form').innerText.includes('--update')")
 	apiRequest(t, s.node, "DELETE", "permissions/shop/eve", nil)
 	s.submit()
 	s.waitForText(outdated)

@@ -167,8 +167,8 @@ func TestConfirmationsSayWhatIsPermanent(t *testing.T) {
 
 	b.visit("#/trash")
 	b.click("Turn on")
-	b.fillField("retention", "2")
-	b.selectOption("unit", "3600000")
+	b.fillField("retention", "2h")
+	b.waitForText("Entries older than 2\u202fh")
 	b.captureState("retention")
 	b.click("Save retention")
 	b.waitForText("stays here for 2\u202fh.")

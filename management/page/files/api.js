@@ -83,8 +83,8 @@ export async function askWithHeaders(method, path, body, headers) {
 	}
 }
 
-/** A POST that changes nothing, such as a preview. @param {string} path @param {any} body */
-export const consult = (path, body) => ask('POST', path, body).catch((e) => Promise.reject(Object.assign(e, { isUnsure: false })));
+/** A request with a body that changes nothing, such as a preview. @param {string} path @param {any} body */
+export const consult = (path, body, method = 'POST') => ask(method, path, body).catch((e) => Promise.reject(Object.assign(e, { isUnsure: false })));
 
 /** The header with which a change is made only while an object has a version. @param {string | null} tag its ETag */
 export const ifMatch = (tag) => ({ 'If-Match': tag ?? '""' });

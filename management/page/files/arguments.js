@@ -25,10 +25,13 @@ export const exchangeArguments = () => [
 	['x-cache-ttl', 'number', t('Milliseconds until a deduplication key expires')],
 ];
 
-/** A value as it takes effect: a count may be given as text. @param {string} key @param {unknown} value */
+/** A value that the node has accepted. Digits and Booleans may be given as texts, and a text such as 1h stays one. @param {string} key @param {unknown} value */
 function inEffect(key, value) {
-	const isCount = queueArguments().some(([known, kind]) => kind === 'number' && (known === key || known === `x-${key}`));
-	return isCount && typeof value === 'string' && Number.isFinite(Number(value)) ? Number(value) : value;
+	if (typeof value !== 'string') return value;
+
+	const kind = rows.find(([known]) => known === key || known === `x-${key}`)?.[1];
+	if (kind === 'boolean') return !/^\s*(f|n|off|0)/i.test(value);
+	return kind === 'number' && /^-?\d+$/.test(value) ? Number(value) : value;
 }
 
 /** A queue's arguments as they take effect, by keys without "x-". @param {Obj} q @returns {Obj} */
@@ -45,7 +48,7 @@ export function valueOf(key, given) {
 
 /** @param {Obj} all the effective settings of a stream */
 function retention(all) {
-	const limits = [all['max-age'], all['max-length-bytes'] !== undefined && exactBytes(all['max-length-bytes'])].filter(Boolean).join(t(' or '));
+	const limits = [all['max-age'], all['max-length-bytes'] !== undefined && valueOf('max-length-bytes', all['max-length-bytes'])].filter(Boolean).join(t(' or '));
 	return limits ? t('removes old segments beyond {limits}', { limits }) : t('keeps all messages');
 }
 
@@ -60,8 +63,8 @@ export function inWords(q) {
 	else out.push(t('transient, only on {leader}', { leader: q.leader || t('a node') }));
 	if (q.type === 'stream') return [t('stream'), ...out, retention(all)];
 	const limits = [
-		all['max-length'] !== undefined && exact(all['max-length']),
-		all['max-length-bytes'] !== undefined && exactBytes(all['max-length-bytes']),
+		all['max-length'] !== undefined && valueOf('max-length', all['max-length']),
+		all['max-length-bytes'] !== undefined && valueOf('max-length-bytes', all['max-length-bytes']),
 	]
 		.filter(Boolean)
 		.join(t(' or '));
@@ -71,10 +74,10 @@ export function inWords(q) {
 				? t('max length {limits}, then rejects publishes', { limits })
 				: t('max length {limits}, then drops the oldest messages', { limits }),
 		);
-	if (all['message-ttl'] !== undefined) out.push(t('messages expire after {time}', { time: exactDuration(all['message-ttl']) }));
-	if (all.expires !== undefined) out.push(t('expires after {time} unused', { time: exactDuration(all.expires) }));
+	if (all['message-ttl'] !== undefined) out.push(t('messages expire after {time}', { time: valueOf('message-ttl', all['message-ttl']) }));
+	if (all.expires !== undefined) out.push(t('expires after {time} unused', { time: valueOf('expires', all.expires) }));
 	if (all['max-priority'] !== undefined) out.push(t('max priority {n}', { n: all['max-priority'] }));
-	if (all['max-delivery-rate'] !== undefined) out.push(t('at most {n} deliveries per second', { n: exact(all['max-delivery-rate']) }));
+	if (all['max-delivery-rate'] !== undefined) out.push(t('at most {n} deliveries per second', { n: valueOf('max-delivery-rate', all['max-delivery-rate']) }));
 	if (all['group-header']) out.push(t('ordered by the key in the header "{name}"', { name: all['group-header'] }));
 	if (all['single-active-consumer']) out.push(t('single active consumer'));
 	if (all['dead-letter-exchange'] !== undefined)

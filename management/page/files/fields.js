@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { focus } from './action.js';
 import { plain } from './format.js';
-import { Exact, parseNumber } from './json.js';
+import { Exact, parseNumber, stringify } from './json.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -14,7 +14,7 @@ import { t } from './texts.js';
  * @typedef {object} Field
  * @property {string} name
  * @property {string} label
- * @property {'text' | 'password' | 'number' | 'datetime-local' | 'long' | 'choice' | 'check' | 'arguments' | 'file'} [kind]
+ * @property {'text' | 'password' | 'long' | 'choice' | 'check' | 'arguments' | 'file'} [kind]
  * @property {string} [help]
  * @property {[string, string][]} [options] of a choice: value and label
  * @property {[string, string, string][]} [known] of arguments: key, type, what it does
@@ -54,7 +54,6 @@ export function field(x, given, put, first) {
 	if (x.kind === 'arguments') return h('fieldset.wide', { key: x.name }, h('legend', null, x.label), args(x, given ?? [], put), help);
 	/** @type {Child} */
 	let input = h('input', { ...typed, type: x.kind ?? 'text' });
-	if (x.kind === 'datetime-local') input = h('input', { ...typed, type: x.kind, step: 1 });
 	if (x.kind === 'long') input = h('textarea', { ...typed, rows: 6, spellcheck: 'false' });
 	if (x.kind === 'file')
 		input = h('input', { ...common, type: 'file', onchange: (/** @type {any} */ e) => put(e.target.files[0]) });
@@ -135,22 +134,31 @@ function args(x, given, putRows) {
 	];
 }
 
-/** @param {Argument} row */
-function valueOfRow({ key, value, kind, stored }) {
+/**
+ * The page reads no number: it sends a text such as 90min or 10.000 to the node. Only what JSON spells alike is sent as a
+ * number, so that it comes back as one.
+ * @param {Argument} row
+ * @param {boolean} isKnown the node knows that the key has a number. For a header, it would keep a text
+ */
+function valueOfRow({ key, value, kind, stored }, isKnown) {
 	if (stored !== undefined) return stored;
 	if (kind === 'boolean') return value !== 'false';
 	if (kind === 'list') return value.split(',').map((v) => v.trim()).filter(Boolean);
 	if (kind !== 'number') return value;
 
-	if (value.trim() === '' || !Number.isFinite(Number(value))) throw new Error(t('{key} must be a number.', { key }));
-	return parseNumber(value);
+	const text = value.trim();
+	if (stringify(parseNumber(text)) === text && text !== 'null') return parseNumber(text);
+	if (isKnown && text) return text;
+	throw new Error(t('{key} must be a plain number, such as 10000 or 2.5.', { key }));
 }
 
-/** Arguments as the API takes them. @param {Argument[]} [rows] @returns {Obj} */
-export function argumentsOf(rows = []) {
+/** Arguments as the API takes them. @param {Argument[]} [rows] @param {Field['known']} [known] @returns {Obj} */
+export function argumentsOf(rows = [], known = []) {
 	const twice = rows.find((row, i) => row.key && rows.slice(0, i).some((other) => other.key === row.key));
 	if (twice) throw new Error(t('{key} is listed twice.', { key: twice.key }));
-	return Object.fromEntries(rows.filter((row) => row.key).map((row) => [row.key, valueOfRow(row)]));
+
+	const isKnown = (/** @type {Argument} */ row) => known.some(([key, kind]) => key === row.key && kind === 'number');
+	return Object.fromEntries(rows.filter((row) => row.key).map((row) => [row.key, valueOfRow(row, isKnown(row))]));
 }
 
 /** The rows of arguments that are there. A table or a null has no type in the form, and is shown as JSON. @param {Obj | undefined} all @returns {Argument[]} */

@@ -5,6 +5,7 @@ import { Exact, stringify } from './json.js';
 import { t, language } from './texts.js';
 
 const thin = '\u202f'; // between thousands, and before a unit
+const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 
 /** 12 034 @param {number} n */
 export function exact(n) {
@@ -41,7 +42,7 @@ export function bytes(n) {
 		n /= 1024;
 		unit++;
 	}
-	return `${unit ? digits(n) : Math.round(n)}${thin}${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][unit]}`;
+	return `${unit ? digits(n) : Math.round(n)}${thin}${byteUnits[unit]}`;
 }
 
 /**
@@ -67,12 +68,6 @@ export function size(n) {
 	return h('span.number', { title: `${exact(n)} B` }, bytes(n));
 }
 
-/** The bytes in a size such as 2048, 2GB or 1.5 GiB, or NaN. The units are those of the configuration. @param {string} text */
-export function parseBytes(text) {
-	const [, number, prefix, binary] = /^(-?\d+(?:\.\d+)?) *(?:([kmgtp])(i?))?b?$/.exec(text.trim().toLowerCase()) ?? [];
-	return Math.floor(Number(number) * (binary ? 1024 : 1000) ** ' kmgtp'.indexOf(prefix ?? ' '));
-}
-
 /** 3 h 12 min @param {number} ms */
 export function duration(ms) {
 	const s = Math.max(0, Math.round(ms / 1000));
@@ -92,7 +87,11 @@ export function exactDuration(ms) {
 }
 
 /** Like bytes, with the exact number if that rounds. @param {number} n */
-export const exactBytes = (n) => (parseBytes(bytes(n).replace(thin, '')) === n ? bytes(n) : `${bytes(n)} (${exact(n)}${thin}B)`);
+export function exactBytes(n) {
+	const [shown, unit] = bytes(n).split(thin);
+	const isExact = Math.floor(Number(shown) * 1024 ** byteUnits.indexOf(unit)) === n;
+	return isExact ? bytes(n) : `${bytes(n)} (${exact(n)}${thin}B)`;
+}
 
 /** 10:42:07, with the day if it is not today @param {number} ms */
 export function moment(ms) {

@@ -115,7 +115,7 @@ const requestOf = (v) => ({
 	...v.scope,
 	to: v.to === 'queue' ? { queue: v.name } : { exchange: v.name, routing_key: v.key || undefined },
 	copy: Boolean(v.copy),
-	rate: Number(v.rate || 0),
+	rate: v.rate || 0,
 });
 
 /** The buttons for a scope, "Send back" first, and the form that one of them opens. @param {Context} c @param {Obj} q @param {Scope} s */
@@ -152,7 +152,7 @@ export function actionsOn(c, q, s) {
 			},
 			{ name: 'name', label: t('Name'), needed: true },
 			{ name: 'key', label: t('Routing key'), when: (v) => v.to === 'exchange', help: t('Leave empty to keep the key of each message.') },
-			{ name: 'rate', label: t('Messages per second'), kind: 'number', help: t('Leave empty for no limit.'), when: () => !short },
+			{ name: 'rate', label: t('Messages per second'), help: t('Leave empty for no limit.'), when: () => !short },
 			{ name: 'copy', label: t('Copy, and keep the originals'), kind: 'check' },
 		],
 		preview: async (v) => (v.name ? dryRun(q, requestOf(v)) : null),

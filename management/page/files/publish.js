@@ -13,12 +13,12 @@ const properties = () => [
 	['message_id', 'string', ''],
 	['correlation_id', 'string', ''],
 	['reply_to', 'string', ''],
-	['expiration', 'string', t('Milliseconds')],
+	['expiration', 'string', t('Milliseconds, or a duration such as 90min')],
 	['priority', 'number', ''],
 	['type', 'string', ''],
 	['app_id', 'string', ''],
 	['user_id', 'string', t('Must be your user name')],
-	['timestamp', 'number', t('Seconds since 1970')],
+	['timestamp', 'number', t('Seconds since 1970, or a time such as 2027-01-08 09:00 +0100')],
 	['content_encoding', 'string', ''],
 ];
 
@@ -44,7 +44,7 @@ export function publishForm(vhost, exchange, key) {
 		run: async (v) => {
 			const headers = argumentsOf(v.headers);
 			/** @type {Obj} */
-			const about = { ...argumentsOf(v.properties), delivery_mode: v.persistent ? 2 : 1 };
+			const about = { ...argumentsOf(v.properties, properties()), delivery_mode: v.persistent ? 2 : 1 };
 			if (Object.keys(headers).length) about.headers = headers;
 			const { routed } = await ask('POST', at`exchanges/${vhost}/${named(exchange)}/publish`, {
 				properties: about,

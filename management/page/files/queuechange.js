@@ -91,7 +91,7 @@ function valuesOf(q) {
 
 /** The request has only the arguments that the user has edited. @param {Obj} v the values of the form */
 function changeOf(v) {
-	const [edited, after] = [differingKeys(v.before, v.arguments), argumentsOf(v.arguments)];
+	const [edited, after] = [differingKeys(v.before, v.arguments), argumentsOf(v.arguments, queueArguments())];
 	return {
 		set: Object.fromEntries(edited.filter((key) => key in after).map((key) => [key, after[key]])),
 		unset: edited.filter((key) => !(key in after)),

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { ask, at, consult } from './api.js';
 import { declaredOf } from './arguments.js';
-import { bytes, duration, exact, zone, zonedMoment } from './format.js';
+import { bytes, duration, exact, zone, zonedMoment, zoneName } from './format.js';
 import { form } from './form.js';
 import { explain } from './undorefusal.js';
 import { t } from './texts.js';
@@ -27,7 +27,7 @@ const recentMinutes = [5, 30, 120, 1440];
 /** How long a queue keeps acknowledged messages, as it was set, or nothing. @param {Obj} q @returns {string | undefined} */
 export function keptFor(q) {
 	const age = { ...declaredOf(q), ...q.effective_policy_definition }['keep-acknowledged'];
-	return q.durable && !q.exclusive && parseInt(age) > 0 ? age : undefined;
+	return q.durable && !q.exclusive && /[1-9]|^\D+$/.test(age ?? '') ? age : undefined;
 }
 
 /** @param {Context} c @param {Obj} q */
@@ -45,8 +45,8 @@ export function showReplay(c, q) {
 	];
 }
 
-/** A time as an input of the type datetime-local takes it. @param {number} ms */
-const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+/** A time in the browser's zone, as the node reads it. @param {number} ms */
+const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace('T', ' ');
 
 /** @param {Context} c @param {Obj} q @returns {import('./form.js').Form} */
 function replayForm(c, q) {
@@ -57,7 +57,7 @@ function replayForm(c, q) {
 		open: t('Count messages'),
 		always: true,
 		silent: true,
-		values: time ? { period: 'between', since: localTime(time), until: localTime(time) } : { period: '30', since: (c.state.replaySince ??= localTime(Date.now() - 1800_000)) },
+		values: time ? { period: 'between', since: localTime(time), until: `${localTime(time)}.999` } : { period: '30', since: (c.state.replaySince ??= localTime(Date.now() - 1800_000)) },
 		fields: [
 			{
 				name: 'period',
@@ -69,8 +69,8 @@ function replayForm(c, q) {
 					['between', t('between two times')],
 				],
 			},
-			{ name: 'since', label: t('Since'), kind: 'datetime-local', needed: true, when: isBetween, help: t('Times are in {zone}.', { zone: zone() }) },
-			{ name: 'until', label: t('Until'), kind: 'datetime-local', when: isBetween, help: t('Leave empty for the present.') },
+			{ name: 'since', label: t('Since'), needed: true, when: isBetween, help: `${t('For example 2026-05-17 14:30 or 90min ago.')} ${t('Times are in {zone}.', { zone: zone() })}` },
+			{ name: 'until', label: t('Until'), when: isBetween, help: t('Leave empty for the present.') },
 			{ name: 'header', label: t('Header'), help: t('As name=value. Leave empty for all messages.') },
 			{ name: 'to', label: t('Destination queue'), help: t('An existing durable queue. Leave empty for this one.') },
 			{ name: 'force', label: t('Replay although a limit or a TTL may drop messages'), kind: 'check', when: (v) => v.force || c.state.replayNeedsForce },
@@ -94,7 +94,7 @@ function replayForm(c, q) {
 function periodOf(v) {
 	if (v.period === 'all') return { since: 1 };
 	if (v.period !== 'between') return { since: Date.now() - Number(v.period) * 60_000 };
-	return { since: new Date(v.since).getTime(), until: v.until ? new Date(v.until).getTime() + 999 : undefined }; // includes its last second
+	return { since: v.since, until: v.until || undefined, zone: zoneName() };
 }
 
 /** @param {Obj} q */
@@ -130,8 +130,9 @@ async function start(c, q, plan) {
 	c.redraw();
 
 	try {
-		// The replay ends where the count did, so it takes nothing that was acknowledged since.
-		plan.result = await ask('POST', pathOf(q), { ...plan.request, until: plan.request.until ? Math.min(plan.request.until, plan.found.until) : plan.found.until });
+		// The replay ends where the count did, so it takes nothing that was acknowledged since. An age such as 90min stays where it was.
+		const { asked_since: since = 0, asked_until: asked = Infinity, until } = plan.found;
+		plan.result = await ask('POST', pathOf(q), { ...plan.request, since, until: Math.min(asked, until) });
 	} catch (error) {
 		plan.bad = explain(error).text;
 	}

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { at, get } from './api.js';
 import { link } from './address.js';
-import { amount, bytes, duration, exact, moment, size, zone } from './format.js';
+import { amount, bytes, duration, exact, moment, size, zone, zoneName } from './format.js';
 import { form, opener } from './form.js';
 import { detail, preview } from './message.js';
 import { publishForm } from './publish.js';
@@ -116,7 +116,7 @@ export function showStream(c, q, page) {
 	const open = items.find((m) => String(m.offset) === c.query.at);
 	const from = items[0]?.offset ?? q.next_offset;
 	const publish = publishForm(q.vhost, '', q.name);
-	const seek = seekForm(go);
+	const seek = seekForm(q, go);
 	/** @param {string} label @param {boolean} possible @param {{offset?: string}} start */
 	const step = (label, possible, start) => h('button', { type: 'button', disabled: !possible, onclick: () => go(start) }, label);
 	return [
@@ -144,22 +144,22 @@ export function showStream(c, q, page) {
 	];
 }
 
-/** @param {(start: {offset?: string, time?: string}) => void} go @returns {import('./form.js').Form} */
-function seekForm(go) {
+/** @param {Obj} q @param {(start: {offset: string}) => void} go @returns {import('./form.js').Form} */
+function seekForm(q, go) {
 	return {
 		key: 'seek',
 		open: t('Go to offset or time'),
 		submit: t('Show messages'),
 		minor: true,
 		silent: true,
-		fields: [{ name: 'start', label: t('Offset or local time'), needed: true, help: `${t('For example 1200, or 2026-05-17 14:30')}${t('.')} ${t('Times are in {zone}.', { zone: zone() })}` }],
+		fields: [{ name: 'start', label: t('Offset or local time'), needed: true, help: `${t('For example 1200, 2026-05-17 14:30 or 90min ago')}${t('.')} ${t('Times are in {zone}.', { zone: zone() })}` }],
 		run: async (v) => {
 			const text = v.start.trim();
-			if (/^\d+$/.test(text)) return go({ offset: text });
-			const [, day, clock = '00:00'] = /^(\d{4}-\d\d-\d\d)(?:[ T](\S+))?$/.exec(text) ?? [];
-			const ms = Date.parse(`${day}T${clock}`);
-			if (!day || !(ms >= 0)) throw new Error(t('Enter an offset, or a time such as 2026-05-17 14:30.'));
-			go({ time: String(ms) });
+			const start = /^[\d.,_' ]+$/.test(text) ? { offset: text } : { time: text, zone: zoneName() };
+
+			// The address gets the offset, because an age such as 90min would move on.
+			const { items } = await get(at`warren/streams/${q.vhost}/${q.name}/messages`, { ...start, count: 1 });
+			go({ offset: String(items[0]?.offset ?? q.next_offset) });
 		},
 	};
 }

@@ -83,7 +83,7 @@ export default {
 	'Virtual host “{name}” does not exist.': '虚拟主机“{name}”不存在。',
 	'Warren has no view at {address}.': 'Warren 在 {address} 没有视图。',
 	'Wrong user name or password. The user guest can only log in from localhost.': '用户名或密码错误。用户 guest 只能从本机登录。',
-	'{key} must be a number.': '{key} 必须是数字。',
+	'{key} must be a plain number, such as 10000 or 2.5.': '{key} 必须是普通数字，例如 10000 或 2.5。',
 	'{node} has not responded for {time}.': '{node} 已有 {time}没有响应。',
 	'Times are in {zone}.': '时区为 {zone}。',
 	'Your session has ended. Log in again.': '你的会话已结束，请重新登录。',

@@ -72,6 +72,11 @@ function exportCard(c, parameters) {
 	);
 }
 
+const updateLabel = () => t('Also change the existing queues that differ from the file');
+
+/** @param {Obj} plan */
+const updateAdvice = (plan) => plan.needs_update && h('p', null, t('To change the skipped queues, import the file with “{option}”.', { option: updateLabel() }));
+
 /** @param {Context} c @returns {import('../form.js').Form} */
 const importForm = (c) => ({
 	key: 'upload',
@@ -82,7 +87,7 @@ const importForm = (c) => ({
 	fields: [
 		{ name: 'file', label: t('File'), kind: 'file', needed: true, help: t('The import creates and updates objects. Its policies can remove messages.') },
 		{ name: 'vhost', label: t('Virtual host'), kind: 'choice', options: [['', t('As named in the file')], ...vhostOptions(c)] },
-		{ name: 'update', label: t('Also change the existing queues that differ from the file'), kind: 'check' },
+		{ name: 'update', label: updateLabel(), kind: 'check' },
 	],
 	preview: async (v) => (v.file ? consult(withQuery('warren/definitions/preview', { vhost: v.vhost, update: v.update }), asJSON(v.file)) : null),
 	effects: (found, consent) => [planOf(found), importChanges(found), queueChanges(found), dropChoice(c, found, consent)],
@@ -118,6 +123,7 @@ const planOf = ({ plan }) => [
 	part(t('Would create'), plan.create),
 	part(t('Would overwrite'), plan.update, 'warn'),
 	part(t('Would skip'), plan.skip, 'warn'),
+	updateAdvice(plan),
 ];
 
 /** What the changes of existing queues remove. @param {Obj} found */
@@ -143,5 +149,6 @@ function result(c) {
 		part(t('Created'), plan.create),
 		part(t('Overwritten'), plan.update),
 		part(t('Skipped'), plan.skip, 'warn'),
+		updateAdvice(plan),
 	);
 }

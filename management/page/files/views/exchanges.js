@@ -126,7 +126,7 @@ function newExchange(c) {
 				durable: Boolean(v.durable),
 				auto_delete: Boolean(v.auto_delete),
 				internal: Boolean(v.internal),
-				arguments: argumentsOf(v.arguments),
+				arguments: argumentsOf(v.arguments, exchangeArguments()),
 			});
 			return t('{name} is declared.', { name: nameInVHost(c)(v) });
 		},

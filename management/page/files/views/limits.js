@@ -3,11 +3,10 @@
 import { h } from '../dom.js';
 import { ask, at, get, ifMatch } from '../api.js';
 import { action } from '../action.js';
-import { bytes, exact, exactBytes, parseBytes } from '../format.js';
+import { bytes, exact, exactBytes } from '../format.js';
 import { editButton, form, opener, usualVHost } from '../form.js';
 import { administered, administers } from '../role.js';
 import { small } from '../table.js';
-import { parseNumber } from '../json.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -87,16 +86,10 @@ function quota(limit, used) {
 	return used === undefined ? t('{size} of messages', { size }) : t('{size} of messages ({used} in use)', { size, used: bytes(used) });
 }
 
-/** @param {string} limit @param {string} text */
-function parseValue(limit, text) {
+/** The node reads the text. It would take a negative number for no limit. @param {string} text */
+function bodyOf(text) {
 	if (text.trim().startsWith('-')) throw new Error(t('The maximum cannot be negative. To lift a limit, remove it.'));
-	if (limit !== 'max-bytes') {
-		if (!/^\d+$/.test(text.trim())) throw new Error(t('The maximum must be a whole number.'));
-		return parseNumber(text.trim());
-	}
-	const n = parseBytes(text);
-	if (!Number.isSafeInteger(n)) throw new Error(t('The maximum must be a size, such as 500 MB or 10 GiB.'));
-	return n;
+	return { value: text };
 }
 
 /** @param {'vhost' | 'user'} kind @param {string} open @param {Obj[]} names @param {string} name the usual one @param {string[]} limits @returns {import('../form.js').Form} */
@@ -117,7 +110,7 @@ function limitForm(kind, open, names, name, limits) {
 			{ name: 'value', label: t('Maximum'), needed: true, help: kind === 'vhost' ? t('0 refuses all. A size can have a unit, as in 10 GiB') : t('0 refuses all') },
 		],
 		run: async (v) => {
-			await ask('PUT', pathOf({ kind, name: v[kind], limit: v.limit }), { value: parseValue(v.limit, String(v.value)) });
+			await ask('PUT', pathOf({ kind, name: v[kind], limit: v.limit }), bodyOf(v.value));
 			return t('Saved');
 		},
 	};
@@ -137,7 +130,7 @@ const editForm = (x) => ({
 		return { values: { name: x.name, value: String(present.n) }, condition: conditionOf(present) };
 	},
 	run: async (v, { condition }) => {
-		await ask('PUT', pathOf(x), { value: parseValue(x.limit, v.value) }, condition);
+		await ask('PUT', pathOf(x), bodyOf(v.value), condition);
 		return t('Saved');
 	},
 });

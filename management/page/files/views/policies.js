@@ -95,7 +95,7 @@ const targets = () => ({
 });
 
 /** @param {Obj} v the values of a form */
-const policyOf = (v) => ({ pattern: v.pattern, 'apply-to': v['apply-to'], priority: Number(v.priority || 0), definition: argumentsOf(v.definition) });
+const policyOf = (v) => ({ pattern: v.pattern, 'apply-to': v['apply-to'], priority: v.priority || 0, definition: argumentsOf(v.definition, policyKeys()) });
 
 /** @param {Obj} p */
 const valuesOf = (p) => ({ name: p.name, vhost: p.vhost, pattern: p.pattern, 'apply-to': p['apply-to'], priority: String(p.priority), definition: rowsOf(p.definition) });
@@ -123,7 +123,7 @@ const policyForm = (c, operator, offered) => ({
 			help: t('A regular expression. For example, ^orders\\. matches names that start with “orders.”'),
 		},
 		{ name: 'apply-to', label: t('Apply to'), kind: 'choice', options: Object.entries(targets()).filter(([to]) => !operator || (to !== 'all' && to !== 'exchanges')) },
-		{ name: 'priority', label: t('Priority'), kind: 'number' },
+		{ name: 'priority', label: t('Priority') },
 		{ name: 'definition', label: t('Definition'), kind: 'arguments', removable: true, known: policyKeys() },
 	],
 	preview: async (v) => {

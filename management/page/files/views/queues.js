@@ -182,7 +182,7 @@ function newQueue(c) {
 			await ask('PUT', at`queues/${v.vhost}/${v.name}`, {
 				durable: Boolean(v.durable || v.stream),
 				auto_delete: Boolean(v.auto_delete && !v.stream),
-				arguments: { ...argumentsOf(v.arguments), ...(v.stream ? { 'x-queue-type': 'stream' } : {}) },
+				arguments: { ...argumentsOf(v.arguments, queueArguments()), ...(v.stream ? { 'x-queue-type': 'stream' } : {}) },
 			});
 			return t('Queue {name} was added.', { name: nameInVHost(c)(v) });
 		},

@@ -1,7 +1,7 @@
 // The trash: what was removed and can be brought back, and how long it is kept.
 
 import { h } from '../dom.js';
-import { ask, at, get, withQuery } from '../api.js';
+import { ask, at, consult, get, withQuery } from '../api.js';
 import { action } from '../action.js';
 import { announce } from '../announcement.js';
 import { amount, exact, exactDuration, moment, size } from '../format.js';
@@ -211,22 +211,24 @@ const turningOff = (c) =>
 		},
 	});
 
+/** A retention as the node reads it, in its largest whole unit. @param {number} ms */
+function retentionText(ms) {
+	const [unit, worth] = Object.entries({ d: dayMs, h: 3_600_000, min: 60_000, s: 1000 }).find(([, n]) => ms % n === 0) ?? ['ms', 1];
+	return `${ms / worth}${unit}`;
+}
+
+/** Has the node read a retention. 0 would erase everything, and so could a bare number, which counts milliseconds. @param {Obj} v */
+async function previewRetention(v) {
+	if (!v.retention) return null;
+
+	const found = await consult('warren/trash/retention', { retention_ms: v.retention, dry_run: true }, 'PUT');
+	if (!found.retention_ms || !/\p{L}/u.test(v.retention)) throw new Error(t('The retention must be greater than 0 and have a unit, as in 90min or 7d.'));
+	return found;
+}
+
 /** @param {number} present the retention, or 0 @returns {import('../form.js').Form} */
 function retentionForm(present) {
-	/** @type {[number, string][]} */
-	const units = [
-		[dayMs, t('days')],
-		[3_600_000, t('hours')],
-		[60_000, t('minutes')],
-		[1000, t('seconds')],
-	];
-	/** @param {number} stored */
-	const valuesOf = (stored) => {
-		const ms = stored || dayMs;
-		const [unit] = units.find(([worth]) => ms % worth === 0) ?? [1000];
-		return { instance: stored, retention: String(ms / unit), unit: String(unit) };
-	};
-	const chosen = (/** @type {Obj} */ v) => Number(v.retention) * Number(v.unit);
+	const valuesOf = (/** @type {number} */ stored) => ({ instance: stored, retention: retentionText(stored || dayMs) });
 
 	return {
 		key: 'retention',
@@ -237,15 +239,13 @@ function retentionForm(present) {
 		values: valuesOf(present),
 		reread: async () => ({ values: valuesOf((await get('warren/trash', { limit: 1 })).retention_ms), condition: {} }),
 		fields: [
-			{ name: 'retention', label: t('Retention'), kind: 'number', needed: true, help: t('It applies to all virtual hosts, and also to the present entries.') },
-			{ name: 'unit', label: t('Unit'), kind: 'choice', options: units.map(([worth, label]) => [String(worth), label]) },
+			{ name: 'retention', label: t('Retention'), needed: true, help: t('For example 90min or 7d. It applies to all virtual hosts, and also to the present entries.') },
 		],
-		beside: (v) =>
-			chosen(v) > 0 && chosen(v) < present && h('p.bad', null, t('Entries older than {time} will be erased permanently.', { time: exactDuration(chosen(v)) })),
-		run: async (v) => {
-			// 0 would erase everything without a confirmation.
-			if (!(chosen(v) > 0)) throw new Error(t('The retention must be greater than 0.'));
-			await setRetention(chosen(v));
+		preview: previewRetention,
+		effects: ({ retention_ms: ms }) =>
+			h('p', { class: ms < present && 'bad' }, t('Entries older than {time} will be erased permanently.', { time: exactDuration(ms) })),
+		run: async (_, { consent }) => {
+			await setRetention(consent.found?.retention_ms);
 		},
 	};
 }
