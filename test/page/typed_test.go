@@ -50,6 +50,7 @@ func TestFormsReadValuesAsTheNodeDoes(t *testing.T) {
 	s.visit("#/queues/shop/orders?open=move-all")
 	s.set("name", "typed")
 	s.set("rate", "10.000")
+	s.submit()
 	s.waitForText(ambiguousNumber)
 
 	s.visit("#/trash?open=retention")
