@@ -9,7 +9,7 @@
 //   - No seq is handed out above the delivered high-water mark, which the caller passes as limit.
 //   - A message that is not flagged as redelivered has reached no client before.
 //   - A consumer gets no delivery beyond the limit of its Grant, or beyond its prefetch count (see prefetchcount.go).
-//   - A requeued message returns to its original position within its rank. Only a consumer on probation skips it.
+//   - A requeued message returns to its original position within its rank. Only a consumer on probation skips it, for a time.
 //     In a keyed queue, it keeps its position within its key.
 //   - A keyed queue hands out a seq only while fewer earlier seqs with its key than its concurrency are unsettled.
 package dispatch

@@ -18,7 +18,7 @@ type keyed struct {
 	ahead       *ahead // nil unless some seqs are examined before the others
 
 	withholds bool // see WithholdInherited
-	// skipped has the seqs that have lost their turn to SkipOverdue. They come first in other passes, if they are still ready.
+	// skipped has the seqs that have lost their turn to SkipOverdue. They come first once they may be delivered, if they are still ready.
 	skipped []mq.Seq
 }
 
@@ -107,11 +107,8 @@ func (q *Queue) UnpinKey(seq mq.Seq) {
 }
 
 // Upcoming returns the seq that Next or Take would check out, given enough credit and high-water mark. It
-// differs from First only in a keyed queue, and in RepeatOverdue.
+// differs from First only in a keyed queue.
 func (q *Queue) Upcoming(live Live) (seq mq.Seq, ok bool) {
-	if q.pass == RepeatOverdue {
-		return q.nextRepeat(live)
-	}
 	if q.keyed == nil {
 		return q.First(live)
 	}
@@ -124,10 +121,11 @@ func (q *Queue) nextKeyed(live Live) (seq mq.Seq, wasSkipped, ok bool) {
 	k := q.keyed
 	isReady := func(seq mq.Seq) bool { return q.isReady(seq, live) }
 
-	for ; q.pass != SkipOverdue && len(k.skipped) > 0; k.skipped = k.skipped[1:] {
-		if isReady(k.skipped[0]) {
-			return k.skipped[0], true, true
-		}
+	for len(k.skipped) > 0 && !isReady(k.skipped[0]) {
+		k.skipped = k.skipped[1:]
+	}
+	if len(k.skipped) > 0 && !q.skips(k.skipped[0]) {
+		return k.skipped[0], true, true
 	}
 
 	for {
@@ -137,8 +135,7 @@ func (q *Queue) nextKeyed(live Live) (seq mq.Seq, wasSkipped, ok bool) {
 			return 0, false, false
 		case k.withholds && turn.MayBeOut && turn.Seq <= q.inherited.Highest() && q.slots.get(turn.Seq) == slotNone:
 			k.index.Park()
-		case q.pass == SkipOverdue && q.isOverdue(turn.Seq):
-			q.overdue.noteReady(turn.Seq)
+		case q.skips(turn.Seq):
 			k.skipped = append(k.skipped, turn.Seq)
 			k.index.Take()
 		default:

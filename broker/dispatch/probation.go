@@ -6,10 +6,10 @@ import "math"
 // the delivery, so it is on probation:
 //
 //  1. Its overdue deliveries keep their places in its prefetch count, it ranks last, and it skips the messages that have
-//     timed out (overdue.go).
+//     timed out lately (overdue.go).
 //  2. Until it settles a delivery in time, it gets one message at a time.
-//  3. If all consumers are on probation, ForgottenAfter timeouts without news show that it forgets deliveries: they keep
-//     no places until it settles one late, and it gets the skipped messages when nothing else is ready.
+//  3. If all consumers are on probation, ForgottenAfter timeouts without news show that it forgets deliveries, and they keep
+//     no places until it settles one late.
 //
 // A single active consumer must not skip, so it gets no message instead of one at a time.
 
@@ -21,7 +21,6 @@ type probation struct {
 	lastNews    uint32 // the time of its latest timeout or late settlement, or of its Attach
 	lastTimeout uint32 // since its Attach, or 0
 	isForgetful bool
-	mayRepeat   bool // it may get messages that have timed out, until the next news
 	keepsOrder  bool // Queue.singleActive
 }
 
@@ -29,7 +28,6 @@ type probation struct {
 const (
 	levelTimedOut = math.MinInt64 + iota
 	levelResponding
-	levelRepeating
 )
 
 func (h *holder) isOnProbation() bool { return h.TimedOut || h.Overdue > 0 || h.probation.isForgetful }
@@ -39,8 +37,6 @@ func (h *holder) level() int64 {
 	switch {
 	case !h.isOnProbation():
 		return int64(h.Priority)
-	case h.probation.mayRepeat:
-		return levelRepeating
 	case h.TimedOut:
 		return levelTimedOut
 	}
@@ -135,8 +131,9 @@ func (q *Queue) RecordResponse(k Key, r Response) {
 // ReviewProbations about once in each timeout.
 func (q *Queue) HasProbation() bool { return q.nOnProbation > 0 }
 
-// ReviewProbations finds the consumers that have forgotten deliveries.
+// ReviewProbations ends the skips that are due, and finds the consumers that have forgotten deliveries.
 func (q *Queue) ReviewProbations() {
+	q.endDueSkips()
 	if q.nOnProbation < q.nAttached && !q.singleActive {
 		return
 	}
@@ -144,8 +141,8 @@ func (q *Queue) ReviewProbations() {
 	for i := range q.holders {
 		h := &q.holders[i]
 		isDue := uint64(q.now-h.probation.lastNews) >= ForgottenAfter*uint64(h.Timeout)
-		if isDue && h.isOnProbation() && !h.probation.mayRepeat {
-			q.changeProbation(h.Key, func(h *holder) { h.probation.isForgetful, h.probation.mayRepeat = true, true })
+		if isDue && h.isOnProbation() && !h.probation.isForgetful {
+			q.changeProbation(h.Key, func(h *holder) { h.probation.isForgetful = true })
 		}
 	}
 }

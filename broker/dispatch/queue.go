@@ -146,9 +146,6 @@ func (q *Queue) latestOf(i int32) *mq.Seq {
 
 // pick removes the first ready seq from the ready set.
 func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
-	if q.pass == RepeatOverdue {
-		return q.pickRepeat(live)
-	}
 	if q.keyed != nil {
 		return q.pickKeyed(live, limit)
 	}
@@ -240,7 +237,7 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	h.nHeld++
 	if !h.isLeader() {
 		q.appendHeld(i, seq)
-		q.clearOverdue(seq)
+		q.endSkip(seq)
 	}
 	if q.OnHold != nil {
 		q.OnHold(seq, true)

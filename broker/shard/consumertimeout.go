@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/ordered"
 	"warren/mq"
 )
@@ -131,7 +132,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		ts.sendTimedOut(q, k, seqs, now)
 		ts.applyLateVerdicts(q, seqs)
 		if q.rules.CountsTimeouts() { // otherwise the messages are ready at once, and nothing is proposed
-			ts.l.returns.proposeCounts(q, q.rules.TimeoutFails, nil, func(each func(mq.Seq)) {
+			ts.l.returns.proposeCounts(q, ts.isFailure(q), nil, func(each func(mq.Seq)) {
 				for _, seq := range slices.DeleteFunc(seqs, q.dispatcher.IsWithdrawn) {
 					q.dispatcher.Withdraw(seq)
 					each(seq)
@@ -144,6 +145,11 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	if hasNext {
 		ts.arm(q, next-now)
 	}
+}
+
+// isFailure reports whether a timeout is a failed attempt. It is none while workers cannot report their progress.
+func (ts *timeouts) isFailure(q *leaderQueue) bool {
+	return q.rules.TimeoutFails && ts.host.View().Level() >= meta.LevelProgress
 }
 
 func (ts *timeouts) forget(q *leaderQueue) {

@@ -85,10 +85,8 @@ func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
 	exhausted = dv.deliverPass(q, st, now)
 	if q.dispatcher.HasProbation() {
-		for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
-			q.dispatcher.SetPass(pass)
-			exhausted = exhausted && dv.deliverPass(q, st, now)
-		}
+		q.dispatcher.SetPass(dispatch.SkipOverdue)
+		exhausted = exhausted && dv.deliverPass(q, st, now)
 		q.dispatcher.SetPass(dispatch.Regular)
 	}
 	return exhausted

@@ -39,6 +39,7 @@ func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, r peer.Response
 	q.dispatcher.SetTime(ts.clock())
 	q.dispatcher.RecordResponse(k, dispatch.Response{Late: uint32(len(r.Late)), Overdue: r.Overdue, LastTimeout: r.LastTimeout})
 	for _, seq := range r.Late {
+		q.dispatcher.RecordLateSettlement(k, seq)
 		ts.settleLate(q, k, seq, r.Verdict)
 	}
 	ts.l.markDirty(q)
@@ -47,7 +48,7 @@ func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, r peer.Response
 // settleLate applies k's verdict on a delivery that has timed out, or keeps it for the message's next timeout.
 func (ts *timeouts) settleLate(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdict mq.Verdict) {
 	st := ts.state.Queue(q.id)
-	hasEffect := verdict.Removes() || verdict == mq.Fail && q.countsAttempts() && !q.rules.TimeoutFails
+	hasEffect := verdict.Removes() || verdict == mq.Fail && q.countsAttempts() && !ts.isFailure(q)
 	if st == nil || !st.Live(seq) || !hasEffect {
 		return
 	}

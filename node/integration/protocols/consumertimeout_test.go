@@ -134,6 +134,29 @@ func TestOnlyWorkerGetsAForgottenJobAgain(t *testing.T) {
 	})
 }
 
+func TestBusyWorkerGetsAForgottenJobAgain(t *testing.T) {
+	for name, job := range map[string]time.Duration{"a backlog": jobTimeout / 10, "late acks": 3 * jobTimeout / 2} {
+		forEachJobQueue(t, name, func(t *testing.T, q *jobQueue) {
+			var isRepeated atomic.Bool
+			q.publish(300)
+			q.startWorker(q.node.Channel(), 2, func(d amqp091.Delivery, run int) {
+				if string(d.Body) == "1" && run == 1 {
+					return
+				}
+
+				isRepeated.CompareAndSwap(false, string(d.Body) == "1")
+				<-time.After(job)
+				_ = d.Ack(false)
+			})
+
+			<-time.After(25 * jobTimeout)
+			if !isRepeated.Load() {
+				t.Error("the job has not come again")
+			}
+		})
+	}
+}
+
 // startBackgroundWorker runs each job in a goroutine, and fails the test if more run at once than the prefetch count.
 func (q *jobQueue) startBackgroundWorker(prefetch int, duration func(job string) time.Duration) {
 	var running atomic.Int32
@@ -254,6 +277,7 @@ func TestSlowWorkersEmptyTheQueue(t *testing.T) {
 	}{
 		"long buffer":      {workers: 1, prefetch: 30, jobs: 60, runsMax: 62, job: jobTimeout / 13},
 		"unlimited buffer": {workers: 1, prefetch: 0, jobs: 60, runsMax: 62, job: jobTimeout / 13},
+		"endless buffer":   {workers: 1, prefetch: 0, jobs: 300, runsMax: 302, job: jobTimeout / 13},
 		"long jobs":        {workers: 1, prefetch: 1, jobs: 4, runsMax: 7, job: 7 * jobTimeout / 2},
 		"two workers":      {workers: 2, prefetch: 1, jobs: 3, runsMax: 10, job: 3 * jobTimeout / 2},
 		"rejects":          {workers: 1, prefetch: 1, jobs: 2, runsMax: 4, job: 3 * jobTimeout / 2, rejects: true},
@@ -346,7 +370,7 @@ func TestForgottenJobDoesNotHoldBackThoseOfAHungWorker(t *testing.T) {
 		q.publish(10)
 		<-time.After(3 * jobTimeout / 2)
 		nodetest.MustSucceed(t, hung.Close())
-		q.wantLeftAfter(25*jobTimeout, 1) // the hung worker has had the forgotten job too, so that is repeated first
+		q.wantLeftAfter(12*jobTimeout, 1)
 	})
 }
 
