@@ -42,6 +42,11 @@ func (b *Broker) trashStreamGroups() (groups []trash.StreamGroup) {
 	return groups
 }
 
+// HasDestination implements move.Queues.
+func (b *Broker) HasDestination(o *move.Order, to browse.Destination, message *browse.Message) bool {
+	return to.Queue != "" || len(b.Router().DestinationsOfMove(b.View(), o.Queue.VHost, &to, message.Content)) > 0
+}
+
 // FindMoveProblem implements move.Queues.
 func (b *Broker) FindMoveProblem(ctx context.Context, o *move.Order, to browse.Destination, messages []*browse.Message) (problem string, _ error) {
 	v, arrivals, ttlMs := b.View(), map[mq.QueueID]trash.Arrival{}, arguments.MessageTTL(o.Queue)

@@ -29,6 +29,7 @@ type Handover struct {
 	Annotations     string // of its returns and its reject in the source queue
 	Delivered       bool   // a consumer may have received the message; used for a recall
 	ExpiryMs        int64  // as it is stored
+	TrashedMs       int64  // when it was put into the trash; used for an undo
 	// HoldsKey is set if the source queue has not released the message's deduplication key.
 	HoldsKey bool
 	// Owed lists the destination queues. It is nil before routing.
@@ -122,7 +123,7 @@ func (r *Router) packRouted(v *meta.View, x *Handover) (p Parcel, err error) {
 	case x.Why == address.Committed, x.Why == address.Published:
 		m = buildCommittedMessage(x.Flags, content)
 	case x.Why == address.DelayOver:
-		m, err = buildDelayedMessage(x, content)
+		m, err = buildDelayedMessage(x, content, r.nowMs())
 	default:
 		m, err = buildDeadLetter(x.Address, x.Flags, content, r.nowMs())
 	}

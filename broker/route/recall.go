@@ -46,6 +46,9 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 	target := Target{Group: q.Group, ttlMs: -1, Queues: []mq.QueueID{q.ID}}
 	if q.Role == meta.RoleDelayed { // the stored expiry is the due time
 		target.KeepMs, target.scheduling = max(1, x.ExpiryMs-m.NowMs), schedulingIn(v, q)
+		if hasID {
+			m.dueMs = dueAfterUndo(x, x.ExpiryMs)
+		}
 	} else {
 		var refuses bool
 		if target.ttlMs, refuses, _ = arguments.OnArrival(q); refuses {
@@ -54,7 +57,7 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 	}
 
 	if dueMs := queue.ScheduledTime(x.ExpiryMs); dueMs != 0 && q.MayHaveScheduled() {
-		m.dueMs, target.scheduling = dueMs, schedulingIn(v, q)
+		m.dueMs, target.scheduling = dueAfterUndo(x, dueMs), schedulingIn(v, q)
 	}
 	return Parcel{Message: m, Targets: []Target{target}, Source: x.Source}
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"slices"
 
 	"warren/broker/route/address"
@@ -75,16 +76,36 @@ func (m *Message) Terms(t *Target, nowMs func() int64) Terms {
 		return terms
 	}
 
-	switch dueMs := max(r.FirstMs(nowMs()), m.dueMs); {
+	dueMs := m.dueMs
+	if dueMs == 0 {
+		dueMs = r.FirstMs(nowMs())
+	}
+
+	switch {
 	case t.KeepMs > 0: // a delayed exchange stores the due time as the expiry
-		terms.ExpiryMs = max(terms.ExpiryMs, dueMs)
+		terms.ExpiryMs = cmp.Or(m.dueMs, max(terms.ExpiryMs, dueMs))
 		if r.ID != "" {
 			terms.Flags |= queue.Scheduled
 		}
 	case dueMs != 0: // the queue's limits, TTL and deduplication apply when the message is due
 		isOwn := func(w queue.Window) bool { return w.ID == queue.OwnWindow }
-		terms.Flags = terms.Flags&^queue.Refusable | queue.Scheduled
 		terms.ExpiryMs, terms.Windows = queue.ScheduledFor(dueMs), slices.DeleteFunc(slices.Clone(t.Windows), isOwn)
+		terms.Flags |= queue.Scheduled
+
+		isDueOnArrival := m.dueMs == 0 && dueMs <= nowMs() && !r.Cancels
+		if !isDueOnArrival {
+			terms.Flags &^= queue.Refusable
+		}
 	}
 	return terms
+}
+
+// dueAfterUndo returns when a scheduled message that returns from the trash is due. storedMs is its first due time. The
+// trash keeps no later ones, so a recurring message goes on from the time of its removal.
+func dueAfterUndo(x *Handover, storedMs int64) int64 {
+	r, _ := schedule.Read(x.Content, "")
+	if r.Recurrence == nil || storedMs > x.TrashedMs {
+		return storedMs
+	}
+	return r.Recurrence.NextMs(storedMs, x.TrashedMs)
 }

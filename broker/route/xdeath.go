@@ -39,16 +39,16 @@ func buildDeadLetter(to *address.Address, flags uint8, c mq.Content, atMs int64)
 	return rewrittenMessage{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.TrustedDeathHeaders, ttlMs: -1}, nil
 }
 
-// buildDelayedMessage builds a scheduled message that is due. Its TTL starts then.
-func buildDelayedMessage(x *Handover, c mq.Content) (rewrittenMessage, error) {
+// buildDelayedMessage builds a scheduled message that is due, or that an operator sends early. Its TTL starts then.
+func buildDelayedMessage(x *Handover, c mq.Content, nowMs int64) (rewrittenMessage, error) {
 	m := rewrittenMessage{flags: x.Flags, ttlMs: format.TTL(c)}
 	if x.IsDueInQueue() {
-		m.content, m.keys = schedule.Delivered(c, queue.ScheduledTime(x.ExpiryMs)), [][]byte{[]byte(x.Key)}
+		m.content, m.keys = schedule.Delivered(c, min(queue.ScheduledTime(x.ExpiryMs), nowMs)), [][]byte{[]byte(x.Key)}
 		return m, nil
 	}
 
-	if x.Flags&queue.Scheduled != 0 {
-		c = schedule.Delivered(c, x.ExpiryMs)
+	if x.Flags&queue.Scheduled != 0 || x.ExpiryMs > nowMs {
+		c = schedule.Delivered(c, min(x.ExpiryMs, nowMs))
 	}
 
 	var err error

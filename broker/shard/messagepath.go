@@ -227,7 +227,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 		l.markDirty(q)
 		return
 	}
-	if q != nil && m.ExpiryMs != 0 && q.addIfScheduled(m.Seq, m.ExpiryMs) && q.rec.Role == meta.ClientQueue {
+	if q != nil && m.ExpiryMs != 0 && !m.Buried && q.addIfScheduled(m.Seq, m.ExpiryMs) && q.rec.Role == meta.ClientQueue {
 		l.markDirty(q)
 		return // it counts when it is due
 	}

@@ -105,8 +105,23 @@ func (s *Replica) Pause(id mq.QueueID) error {
 	for deadline := time.Now().Add(pauseWait); ; <-time.After(leavePoll) {
 		err := ErrNotLeader
 		s.withActiveLeader(func(l *leader) { err = l.relocator.pause(id) })
+		if err == nil {
+			s.awaitHandovers(id)
+		}
 		if !errors.Is(err, errHandoversPending) || time.Now().After(deadline) {
 			return err
+		}
+	}
+}
+
+// awaitHandovers gives the handovers of a paused queue a moment to end. Those to the queue itself, such as its due
+// messages, cannot arrive once the nodes hold back its publishes.
+func (s *Replica) awaitHandovers(id mq.QueueID) {
+	for deadline := time.Now().Add(pauseWait); time.Now().Before(deadline); <-time.After(leavePoll) {
+		isDone := true
+		s.withActiveLeader(func(l *leader) { isDone = l.relocator.canLeave(id) })
+		if isDone {
+			return
 		}
 	}
 }

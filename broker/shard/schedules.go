@@ -185,7 +185,7 @@ func (sd *schedules) readHeaders(q *leaderQueue, st *queue.Queue) {
 	s := q.schedule
 	next := func() (mq.Seq, bool) {
 		seq, ok := sd.nextWithSchedule(q.id, s.unread)
-		for ok && !q.dispatcher.IsScheduled(seq) {
+		for ok && !q.dispatcher.IsScheduled(seq) && !q.dispatcher.IsWithdrawn(seq) {
 			s.unread = seq + 1
 			seq, ok = sd.nextWithSchedule(q.id, s.unread)
 		}
@@ -194,7 +194,11 @@ func (sd *schedules) readHeaders(q *leaderQueue, st *queue.Queue) {
 
 	s.isRead = sd.l.examiner.examine(q, next, func(seq mq.Seq, r segment.Record) {
 		s.unread = seq + 1
-		sd.applyRequest(q, st, seq, r)
+		if q.dispatcher.IsScheduled(seq) {
+			sd.applyRequest(q, st, seq, r)
+		} else { // an earlier leader has released it
+			s.noteIfOccurrence(seq, r.Body, q.dueTimeOf(r.ExpiryMs))
+		}
 	})
 	if s.isRead {
 		s.unread = st.Last() + 1
@@ -214,10 +218,16 @@ func (sd *schedules) applyRequest(q *leaderQueue, st *queue.Queue, seq mq.Seq, r
 	older := s.byID[id].seq()
 	hasOlder := q.dispatcher.IsScheduled(older)
 
-	// What returns from the trash or a backup was published before the messages that have not been away.
-	if hasOlder && r.Flags&queue.Undone != 0 && !(undoneMessages{sd.core, q.id}).Has(older) {
+	// What returns from the trash or a backup replaces nothing, because its age is unknown.
+	hasReturned := r.Flags&queue.Undone != 0
+	switch {
+	case hasReturned && hasOlder && !request.Cancels:
 		q.unschedule(seq)
 		return
+	case hasReturned && request.Cancels:
+		hasOlder = hasOlder && (undoneMessages{sd.core, q.id}).Has(older)
+	case hasReturned && request.Recurrence == nil && dueMs <= sd.nowMs():
+		return // it was waiting for room, or would be gone by now, so a successor with its ID must not meet it
 	}
 
 	if request.Recurrence != nil {
@@ -236,9 +246,10 @@ func (sd *schedules) applyRequest(q *leaderQueue, st *queue.Queue, seq mq.Seq, r
 	if hasOlder {
 		q.unschedule(older)
 	}
-	if s.byID[id] = shorten(seq); request.Cancels {
-		delete(s.byID, id)
+	if request.Cancels {
 		q.unschedule(seq)
+	} else {
+		s.byID[id] = shorten(seq)
 	}
 }
 

@@ -92,6 +92,14 @@ func (q *Queue) IsUndoing(entry mq.TrashID) bool {
 	return q.isUndoing() && q.LatestRecall().Entry == entry
 }
 
+// TrashedMsOfUndo returns when the messages of the undo in progress were put into the trash, or 0 if there is none.
+func (q *Queue) TrashedMsOfUndo() int64 {
+	if !q.isUndoing() {
+		return 0
+	}
+	return q.extra.kept.findSet(q.LatestRecall().Entry).AtMs
+}
+
 func (q *Queue) isUndoing() bool { return q.IsRecalling() && !q.LatestRecall().IsReplay }
 
 // recalledSeqs returns the messages that the recall in progress has yet to deliver.

@@ -14,16 +14,20 @@ import (
 const tallySeconds = 15 * 60
 
 func headerOption() Option {
-	return Option{Name: "header", Value: "<name>=<value>", Help: "Select only messages in which this header has exactly this value", IsNew: true}
+	return Option{Name: "header", Value: "<name>=<value>", Help: "Select only messages in which this header has exactly this value", IsNew: true, Repeats: true}
 }
 
+// headerMatch refuses a second --header. Ignoring either would select too many messages.
 func (t *task) headerMatch() (format.HeaderMatch, error) {
-	text, isGiven := t.Options["header"]
-	if !isGiven {
-		return format.HeaderMatch{}, nil
+	texts, err := t.repeatedOption("header")
+	switch {
+	case err != nil || len(texts) == 0:
+		return format.HeaderMatch{}, err
+	case len(texts) > 1:
+		return format.HeaderMatch{}, api.Refused(api.ExitUsage, "--header can be given only once")
 	}
 
-	match, err := format.ParseHeaderMatch(text)
+	match, err := format.ParseHeaderMatch(texts[0])
 	if err != nil {
 		return match, api.Refused(api.ExitUsage, "--header %v", err)
 	}

@@ -77,6 +77,12 @@ func (r Request) FirstMs(nowMs int64) int64 {
 
 // Delivered returns a scheduled message as its consumers get it. Publishing that again schedules nothing.
 func Delivered(c mq.Content, dueMs int64) mq.Content {
+	if format.MayContain(c, TimeHeader) {
+		h := headers{values: format.HeadersWithExactTimes(c, TimeHeader)}
+		if read(&h, TimeHeader, func(v any) (int64, error) { return parseTime(v, nil) }) > dueMs {
+			c = format.WithHeader(c, TimeHeader, dueMs)
+		}
+	}
 	if !format.MayContain(c, IDHeader) {
 		return c
 	}

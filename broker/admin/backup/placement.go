@@ -182,7 +182,7 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	// for a message that it cannot rewrite.
 	parcel, _ := pl.router.Pack(pl.current, &route.Handover{
 		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content,
-		Annotations: m.Annotations, Owed: p.lacking,
+		Annotations: m.Annotations, ExpiryMs: m.ExpiryMs, Owed: p.lacking,
 	})
 	saved := false
 	for i := range parcel.Targets {

@@ -252,7 +252,7 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 	case outcome.Waiting > 0:
 		reason = "a destination queue is full: the messages will arrive when it has room"
 	case outcome.Held > 0:
-		reason = "the messages are delivered to consumers and not yet acknowledged"
+		reason = "the messages are delivered to consumers and not yet acknowledged, or scheduled for later"
 	}
 	m.recordOutcome(x, outcome, outcome.Held+outcome.Full+outcome.Nowhere+outcome.Waiting, reason)
 	x.destinationFull = outcome.Full > 0 && o.To.Queue != "" && !o.Origin
@@ -276,6 +276,8 @@ func (m *Mover) relocate(ctx context.Context, o *Order, b batch, seqs []mq.Seq) 
 			outcome.Taken++
 		case message.State == browse.Unacked && !o.Copy, message.State == browse.Scheduled:
 			outcome.Held++
+		case !o.Delete && !m.queues.HasDestination(o, b.to, message):
+			outcome.Nowhere++
 		default:
 			outcome.Moved++
 		}
@@ -349,15 +351,24 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 			}
 			from = page.Next
 			messages := slices.DeleteFunc(page.Messages, func(b browse.Message) bool {
-				isInQueue := b.State != browse.Leaving && b.State != browse.Scheduled
-				return b.Seq > last || !isInQueue || o.DeadLetters != nil && !o.DeadLetters.Include(&b, o.Queue.Name)
+				return b.Seq > last || b.State == browse.Leaving || o.DeadLetters != nil && !o.DeadLetters.Include(&b, o.Queue.Name)
 			})
-			if len(messages) > 0 {
+			if messages = m.leaveScheduled(x, messages); len(messages) > 0 {
 				return messages, nil
 			}
 		}
 		return nil, nil
 	}, nil
+}
+
+// leaveScheduled records the scheduled messages as staying, and returns the others.
+func (m *Mover) leaveScheduled(x *job, messages []browse.Message) []browse.Message {
+	count := len(messages)
+	messages = slices.DeleteFunc(messages, func(b browse.Message) bool { return b.State == browse.Scheduled })
+	if left := count - len(messages); left > 0 {
+		m.recordOutcome(x, Outcome{}, uint64(left), "scheduled messages stay until they are due, or are cancelled")
+	}
+	return messages
 }
 
 // selectBySeq returns an iterator over the messages of an order that lists their positions.

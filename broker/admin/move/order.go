@@ -90,6 +90,8 @@ type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// FindMoveProblem says which limit or TTL would drop messages if these were moved, or returns "".
 	FindMoveProblem(ctx context.Context, o *Order, to browse.Destination, messages []*browse.Message) (string, error)
+	// HasDestination reports whether a move would route a message to any queue.
+	HasDestination(o *Order, to browse.Destination, message *browse.Message) bool
 	// AnyAlarm returns the reason of an active resource alarm, or "".
 	AnyAlarm() string
 	// IsAtQuota reports whether a vhost has reached its limit max-bytes.

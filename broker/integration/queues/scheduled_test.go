@@ -159,7 +159,11 @@ func TestAnOutageYieldsOneLateOccurrence(t *testing.T) {
 func TestOccurrencesDoNotPileUpBeforeAFullQueue(t *testing.T) {
 	withJobs(t, durableWith("x-max-length", int32(1), "x-overflow", "reject-publish"), func(j *jobs) {
 		j.publish("tick", schedule.IDHeader, "clock", schedule.RecurrenceHeader, "@every 1s")
-		brokertest.AdvanceTime(20 * time.Second)
+		for node := range 4 {
+			brokertest.AdvanceTime(5 * time.Second)
+			j.failOver(node + 1)
+		}
+		brokertest.AdvanceTime(5 * time.Second)
 
 		q := j.Nodes[0].View().Queue("/", "q")
 		if stored := j.Nodes[0].State(j.t, q.Group).Queue(q.ID).Count(); stored != 3 {
@@ -209,6 +213,20 @@ func TestSchedulesMoveWithTheirQueue(t *testing.T) {
 		}
 		j.wantAfter(0)
 		j.wantAfter(10*time.Second, "once", "tick")
+	})
+}
+
+func TestAQueueMovesWhileItsMessagesBecomeDue(t *testing.T) {
+	withJobs(t, durableWith(), func(j *jobs) {
+		for i := range 100 {
+			j.publish("tick", schedule.IDHeader, strconv.Itoa(i), schedule.RecurrenceHeader, "@every 100ms", schedule.TimeHeader, j.in(time.Duration(i)*time.Millisecond))
+		}
+		for range 5 {
+			brokertest.AdvanceTime(137 * time.Millisecond)
+			if err := j.RelocateQueue(j.t, j.Nodes[0], "q", 3-j.GroupOf("q")); err != nil {
+				t.Fatal(err)
+			}
+		}
 	})
 }
 

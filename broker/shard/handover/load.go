@@ -254,6 +254,9 @@ func (c *Sender) setBody(m *message, r segment.Record) {
 		Delivered:   m.seq <= q.HighWater(),
 		ExpiryMs:    r.ExpiryMs,
 	}
+	if q.ID().IsRecallQueue() {
+		m.handover.TrashedMs = c.state.Queue(q.ID().Source()).TrashedMsOfUndo()
+	}
 	if q.PredatesPromotion(m.seq) {
 		m.handover.Flags |= queue.FromFormerPrimary
 	}

@@ -46,7 +46,7 @@ func TestListAndCountByHeader(t *testing.T) {
 		s.wantOutput("list_messages q --count-by=tenant --formatter=json", counts("ann", 2, 1), counts("7", 2, 0), counts("", 1, 0), counts("anna", 1, 0))
 		s.wantOutput("list_messages q --count-by=tenant --count=1", "not listed have 4 messages")
 
-		if out := s.ctl("list_messages q --header=tenant=ann --formatter=json").out; strings.Count(out, `"position"`) != 3 {
+		if out := s.ctl(`list_messages q --header=["tenant=ann"] --formatter=json`).out; strings.Count(out, `"position"`) != 3 {
 			t.Errorf("the messages of ann are %s", out)
 		}
 	})
@@ -60,11 +60,12 @@ func TestMoveByHeader(t *testing.T) {
 		held, _, err := s.ch.Get("q", false)
 		nodetest.MustSucceed(t, err)
 
-		s.wantOutput("move_messages q --header=tenant=ann --delete --dry-run", "Would process 2 messages, and leave 1")
+		s.wantOutput(`move_messages q --header=["tenant=ann"] --delete --dry-run`, "Would process 2 messages, and leave 1")
 		s.wantOutput("move_messages q --positions=1,2,9 --to-queue=parked --dry-run", "Would process 1 message, and leave 1")
+		s.wantRefusal("", "move_messages q --to-exchange=amq.direct --dry-run", "leave 5 in the queue: there is no destination")
 		s.wantEntries("")
 
-		s.wantOutput("move_messages q --header=tenant=ann --to-queue=parked", "2 messages processed")
+		s.wantOutput(`move_messages q --header=["tenant=ann"] --to-queue=parked`, "2 messages processed")
 		nodetest.MustSucceed(t, held.Ack(false))
 		s.wantBodies("parked", numbers(4, 5))
 		s.wantBodies("q", numbers(2, 3))
@@ -78,9 +79,9 @@ func TestReplayByHeader(t *testing.T) {
 		s.wantBodies("q", numbers(1, 5))
 		nodetest.PassTime(t, time.Minute)
 
-		s.wantOutput("replay q --since=1h --header=tenant=eve", "0 messages", "with that header")
-		s.wantOutput("replay q --since=1h --header=tenant=ann --dry-run", "Would replay 3 messages")
-		s.wantOutput("replay q --since=1h --header=tenant=ann", "Replayed 3 messages")
+		s.wantOutput(`replay q --since=1h --header=["tenant=eve"]`, "0 messages", "with that header")
+		s.wantOutput(`replay q --since=1h --header=["tenant=ann"] --dry-run`, "Would replay 3 messages")
+		s.wantOutput(`replay q --since=1h --header=["tenant=ann"]`, "Replayed 3 messages")
 		s.wantBodies("q", numbers(1, 1), numbers(4, 5))
 	})
 }
@@ -90,8 +91,9 @@ func TestHeaderNeedsANameAndAValue(t *testing.T) {
 		s.fill("q", 1, keepsAcknowledged)
 		for _, command := range []string{"list_messages q", "move_messages q --delete", "replay q --since=1h"} {
 			for _, header := range []string{"", "tenant", "tenant=", "=ann"} {
-				s.wantRefusal("", command+" --header="+header, "NAME=VALUE")
+				s.wantRefusal("", fmt.Sprintf("%s --header=[%q]", command, header), "NAME=VALUE")
 			}
+			s.wantRefusal("", command+` --header=["a=1","b=2"]`, "only once")
 		}
 		s.wantBodies("q", numbers(1, 1))
 	})

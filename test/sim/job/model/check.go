@@ -167,6 +167,9 @@ func (c *checker) checkFairness(m *Message) {
 	if !isGuest || !m.isConfirmed() || c.HasTimeout || !c.isUndisturbed(m.From, to) {
 		return
 	}
+	if attempts := c.attempts[Job{Message: m}]; len(attempts) > 0 && attempts[0].Redelivered {
+		return // its turn went to a worker that was leaving
+	}
 
 	turns := map[string]int{}
 	for _, d := range c.Deliveries {
@@ -187,8 +190,9 @@ func (c *checker) checkCopies() {
 	}
 
 	for _, d := range c.Deliveries {
-		isAcknowledged := d.isCommitted() && !d.Fails && !c.HasTimeout // a late one may not count
-		if c.KeepsAcks && isAcknowledged && d.Key == ops.ReplayedKey && !slices.Contains(c.Copies, d.Message) {
+		isAcknowledged := d.isCommitted() && !d.Fails && !c.HasTimeout              // a late one may not count
+		isSelected := c.KeepsAcks && d.Key == ops.ReplayedKey && d.Message.TTL == 0 // a copy has that TTL too
+		if isAcknowledged && isSelected && !slices.Contains(c.Copies, d.Message) {
 			c.fail("conservation", "the last replay lacks %v", d.Job)
 		}
 	}
