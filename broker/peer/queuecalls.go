@@ -127,14 +127,15 @@ type QueueStat struct {
 	// SingleActive is the single active consumer, if the queue has one.
 	SingleActive dispatch.Key
 	Scheduled    uint64 // neither ready nor unacknowledged
+	Retrying     uint64 // the part of Unacked that waits for a retry
 }
 
 func (st *QueueStat) layout(c *fields.Codec) {
 	c.Uint(&st.Ready, &st.Unacked)
 	c.Uint(&st.Consumers)
 	keyLayout(&st.SingleActive, c)
-	if c.Follows(st.Scheduled != 0) {
-		c.Uint(&st.Scheduled)
+	if c.Follows(st.Scheduled+st.Retrying != 0) {
+		c.Uint(&st.Scheduled, &st.Retrying)
 	}
 }
 

@@ -17,9 +17,10 @@ import (
 // QueueStats holds a node's statistics of one queue.
 type QueueStats struct {
 	ID             mq.QueueID
-	IsLeader       bool // this node leads the queue; the next four fields are valid only then
+	IsLeader       bool // this node leads the queue; the next five fields are valid only then
 	Ready, Unacked uint64
 	Scheduled      uint64
+	Retrying       uint64
 	Consumers      uint32
 	Messages       mq.MessageStats // counts only what happened while this node led the queue
 	Before         Sample          // the last sample of ChangedQueues, or the state when the term began
@@ -295,7 +296,7 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 	st, last := sc.l.queueCounts(id), sc.lastSamples[id]
 	x := QueueStats{
-		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Scheduled: st.Scheduled, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
+		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Scheduled: st.Scheduled, Retrying: st.Retrying, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
 		Since: time.UnixMilli(sc.l.termStartMs), ChangedMs: last.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}

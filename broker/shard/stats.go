@@ -79,6 +79,7 @@ func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.Q
 		// queue therefore finds all messages at their destination.
 		st.Unacked = min(uint64(leaderState.dispatcher.Unacked()-leaderState.dispatcher.Expired()-nSettling+leaderState.dispatcher.Deferred()), st.Ready)
 		st.Ready -= st.Unacked
+		st.Retrying = min(uint64(leaderState.dispatcher.Deferred()), st.Unacked)
 		st.Consumers = uint32(leaderState.dispatcher.Consumers())
 		st.SingleActive, _ = leaderState.dispatcher.Active()
 	}

@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/precondition"
+	"warren/mq"
 )
 
 // conditionFor returns the condition of a request, if ops write the definition that it is about.
@@ -15,13 +16,17 @@ func conditionFor(ctx context.Context, v *meta.View, ops []meta.Op) (_ meta.IfVe
 	return condition, isSet && slices.ContainsFunc(ops, func(op meta.Op) bool { return v.RefOf(op) == condition.Ref })
 }
 
-// resultsWithoutLog returns the results of operations that are not proposed: empty, or the failure of their condition.
-func resultsWithoutLog(ctx context.Context, v *meta.View, ops []meta.Op) []meta.Result {
-	var r meta.Result
+// checkCondition returns the failure of a request's condition, for operations that are not proposed.
+func checkCondition(ctx context.Context, v *meta.View, ops ...meta.Op) *mq.Error {
 	if condition, applies := conditionFor(ctx, v, ops); applies {
-		r.Err = condition.Check(v)
+		return condition.Check(v)
 	}
-	return slices.Repeat([]meta.Result{r}, len(ops))
+	return nil
+}
+
+// resultsWithoutLog returns the results of such operations.
+func resultsWithoutLog(ctx context.Context, v *meta.View, ops []meta.Op) []meta.Result {
+	return slices.Repeat([]meta.Result{{Err: checkCondition(ctx, v, ops...)}}, len(ops))
 }
 
 // proposeGuarded is Catalog.ProposeOnce with the condition of the request. The condition is in the same entry as the

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -48,7 +49,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	d := t.queueDeclareOp(name, op)
 	if !generated {
 		if q := t.meta.View().Queue(d.VHost, name); q != nil {
-			if err := q.CheckEquivalent(&d, t.meta.View().Level()); err != nil {
+			if err := cmp.Or(checkCondition(ctx, t.meta.View(), d), q.CheckEquivalent(&d, t.meta.View().Level())); err != nil {
 				return mq.Reply{}, err
 			}
 			t.recordFormerUse(ctx, q, &d)
@@ -243,7 +244,7 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal, Args: op.Args,
 	}
 	if x := t.meta.View().Exchange(d.VHost, name); x != nil {
-		if err := x.CheckEquivalent(&d); err != nil {
+		if err := cmp.Or(checkCondition(ctx, t.meta.View(), d), x.CheckEquivalent(&d)); err != nil {
 			return err
 		}
 		return t.meta.AwaitVisible(ctx, x.ChangedAt())

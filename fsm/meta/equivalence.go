@@ -122,7 +122,7 @@ func checkArgEquivalent(key, name string, current, received mq.Table) *mq.Error 
 	switch {
 	case !hasCurrent && !hasReceived, hasCurrent && hasReceived && sameValue(currentValue, receivedValue):
 		return nil
-	case key == queuearg.Deduplication && isOff(currentValue) && isOff(receivedValue): // it is fixed, so no change could reconcile them
+	case key == queuearg.Deduplication && isOn(currentValue) == isOn(receivedValue): // it is fixed, so no change could reconcile them
 		return nil
 	case key == "x-queue-type" && isClassicOrQuorum(currentValue, hasCurrent) && isClassicOrQuorum(receivedValue, hasReceived):
 		return nil
@@ -144,7 +144,7 @@ func normalizeMaxAge(age any) any {
 	return age
 }
 
-func isOff(v any) bool { return v == nil || v == false }
+func isOn(v any) bool { return v == true || v == "true" }
 
 func isClassicOrQuorum(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }
 

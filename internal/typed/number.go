@@ -8,7 +8,7 @@ import (
 
 var (
 	// ambiguousPattern matches 10.000 and 10,000. Each is ten in some countries, and ten thousand in others.
-	ambiguousPattern = regexp.MustCompile(`^[+-]?[1-9]\d*[.,]\d{3}$`)
+	ambiguousPattern = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
 	// groupedPattern matches a number with its thousands apart. Its groups are the whole part, the last separator and the fraction.
 	groupedPattern = regexp.MustCompile(`^([+-]?[1-9]\d{0,2}(?:([.,_'’ ])\d{3})+)([.,]\d+)?$`)
 	decimalPattern = regexp.MustCompile(`^[+-]?(?:\d+|\d*[.,]\d+)(?:[eE][+-]?\d\d?)?$`)

@@ -179,6 +179,7 @@ type Queue struct {
 	Ready     int64  `json:"messages_ready"`
 	Unacked   int64  `json:"messages_unacked"`
 	Scheduled int64  `json:"messages_scheduled,omitempty"`
+	Retrying  int64  `json:"messages_retrying,omitempty"` // part of Unacked
 	Consumers int64  `json:"consumers"`
 }
 

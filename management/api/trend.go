@@ -220,7 +220,7 @@ var gauges = []string{
 // HasPast reports whether past samples of the named statistic are kept. Otherwise only its current value is
 // available.
 func HasPast(name string) bool {
-	return name != "consumers" && name != "messages_ram" && name != "messages_scheduled" && !strings.HasPrefix(name, "message_bytes")
+	return name != "consumers" && name != "messages_ram" && name != "messages_scheduled" && name != "messages_retrying" && !strings.HasPrefix(name, "message_bytes")
 }
 
 // IsGauge reports whether a statistic can decrease.

@@ -15,6 +15,7 @@ var Queues = Table[*meta.Queue]{Columns: []Column[*meta.Queue]{
 	{Name: "vhost", Help: "Vhost name", Value: func(q *meta.Queue) any { return q.VHost }},
 	{Name: "messages_ready", Help: "Messages waiting for delivery"},
 	{Name: "messages_unacknowledged", Help: "Messages delivered but not yet acknowledged"},
+	{Name: "messages_retrying", Help: "Unacknowledged messages that wait for a delayed retry"},
 	{Name: "messages_scheduled", Help: "Messages that are not due yet; they do not count as messages"},
 	{Name: "consumers", Help: "Number of consumers"},
 	{Name: "durable", Help: "Whether the queue survives restarts", Value: func(q *meta.Queue) any { return q.Durable }},

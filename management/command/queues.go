@@ -154,7 +154,7 @@ func addCounts(row api.Row, st api.Queue, names map[string]string) (responded bo
 	}
 	row["state"] = "running"
 	row["messages"], row["messages_ready"], row["messages_unacknowledged"] = st.Ready+st.Unacked, st.Ready, st.Unacked
-	row["messages_scheduled"], row["consumers"] = st.Scheduled, st.Consumers
+	row["messages_scheduled"], row["messages_retrying"], row["consumers"] = st.Scheduled, st.Retrying, st.Consumers
 	return true
 }
 

@@ -133,6 +133,14 @@ func (p *Plan) Changes() []string {
 	return append(lines, p.describeOps(slices.Concat(p.vhostLimits, p.links))...)
 }
 
+// Versions returns the present meta.View.Version of each definition that Apply would write.
+func (p *Plan) Versions() (versions []string) {
+	for _, x := range slices.Concat(p.adminChanges, p.vhostLimits, p.links) {
+		versions = append(versions, p.view.Version(p.view.RefOf(x.change)))
+	}
+	return versions
+}
+
 func (p *Plan) describeOps(ops []plannedOp) (lines []string) {
 	for _, x := range ops {
 		switch {

@@ -87,6 +87,8 @@ func (f Finding) causedBy(h *api.Holder) Finding {
 	switch f.Template {
 	case textKeyHeld:
 		return f.withHolder(h, adviceKeyHolder, closeCommand(h))
+	case textTimedOut:
+		return f.withHolder(h, adviceTimedOutHolder, closeCommand(h))
 	case textImbalance:
 		return f.withHolder(h, adviceImbalanceHolder, closeCommand(h))
 	case textLooping:

@@ -179,6 +179,7 @@ const (
 	textTimedOut          = "{consumers} {consumers|consumer|consumers} of {queue} {consumers|has|have} timed out, and {consumers|has|have} acknowledged nothing for {stalled_ms} since."
 	adviceTimedOut        = "Check or restart the workers. If their jobs take this long, let them report progress, or raise consumer-timeout."
 	textDueWait           = "{n} scheduled {n|message|messages} of {queue} {n|is|are} due, and {n|has|have} waited for room in that queue for {stalled_ms}."
+	adviceTimedOutHolder  = "Check or restart the client on {connection} ({client}). If its jobs take this long, let it report progress, or raise consumer-timeout. This command closes the connection:"
 	adviceStuckHolder     = "Check the client on {connection} ({client}), which holds {held} {held|message|messages}. If its jobs take this long, set consumer-timeout in a policy for the queue. This command closes the connection, which returns its messages:"
 	textConsumerBlocked   = "A consumer of {queue} cannot acknowledge messages, because it publishes on the same connection, which is blocked."
 	adviceConsumerBlocked = "Give the client on {connection} ({client}) separate connections for publishing and consuming. It holds {held} {held|message|messages} until publishing resumes. This command closes the connection, which returns its messages:"

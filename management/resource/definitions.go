@@ -114,7 +114,7 @@ func importDefinitions(q *request) (any, error) {
 
 // importPlan has the lines that import_definitions --dry-run prints.
 type importPlan struct {
-	ID          string   `json:"id"` // a hash of the other fields
+	ID          string   `json:"id"` // a hash of the other fields, and of what the import would overwrite
 	Create      []string `json:"create"`
 	Update      []string `json:"update"`
 	Skip        []string `json:"skip"`
@@ -143,7 +143,7 @@ func (q *request) describePlan(plan *definitions.Plan) importPlan {
 		d.EndsLogin = losesPassword || !role.HasManagementAccess(&mq.User{Tags: u.Tags})
 	}
 
-	sum := sha256.Sum256(fmt.Appendf(nil, "%#v", d))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%#v %q", d, plan.Versions()))
 	d.ID = hex.EncodeToString(sum[:16])
 	return d
 }

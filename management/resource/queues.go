@@ -182,7 +182,7 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		}
 		if !withStats {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
-				isCount := name == "messages_ram" || name == "messages_persistent" || name == "messages_scheduled"
+				isCount := name == "messages_ram" || name == "messages_persistent" || name == "messages_scheduled" || name == "messages_retrying"
 				return isCount || strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details")
 			})
 		}
@@ -313,7 +313,7 @@ func deleteQueue(q *request) (any, error) {
 	if err := q.checkBoolParams("if-unused", "if-empty"); err != nil {
 		return nil, err
 	}
-	if err := q.checkQueueBound(x, true); err != nil {
+	if err := q.checkQueueBound(x, removedByDeletion); err != nil {
 		return nil, err
 	}
 
@@ -327,7 +327,7 @@ func deleteQueue(q *request) (any, error) {
 }
 
 func purgeQueue(q *request, x *meta.Queue) (any, error) {
-	if err := q.checkQueueBound(x, false); err != nil {
+	if err := q.checkQueueBound(x, removedByPurge); err != nil {
 		return nil, err
 	}
 

@@ -55,8 +55,11 @@ func (q *request) beginRemoval(rt *route) error {
 	return err
 }
 
-// checkQueueBound counts what a purge or, with all, a deletion would remove from a queue.
-func (q *request) checkQueueBound(x *meta.Queue, all bool) error {
+// These count the messages that an operation removes from a queue.
+func removedByPurge(s api.Queue) int64    { return s.Ready + s.Retrying + s.Scheduled }
+func removedByDeletion(s api.Queue) int64 { return s.Ready + s.Unacked + s.Scheduled }
+
+func (q *request) checkQueueBound(x *meta.Queue, removed func(api.Queue) int64) error {
 	if !q.removal.Bound.IsSet {
 		return nil
 	}
@@ -65,10 +68,10 @@ func (q *request) checkQueueBound(x *meta.Queue, all bool) error {
 	}
 
 	status := q.node.Queues.QueueStatuses(q.ctx, []*meta.Queue{x})[0]
-	if all && status.Ready >= 0 {
-		return q.removal.Bound.Check(status.Ready+status.Unacked, "messages")
+	if status.Ready < 0 {
+		return q.removal.Bound.Check(status.Ready, "messages") // their number is unknown
 	}
-	return q.removal.Bound.Check(status.Ready, "messages")
+	return q.removal.Bound.Check(removed(status), "messages")
 }
 
 // checkMoveBound counts the ready messages that a move selects.
@@ -79,7 +82,7 @@ func (q *request) checkMoveBound(x *meta.Queue, order api.MoveOrder) error {
 	case order.Positions != nil || order.DeadLetters != nil:
 		return badRequest("%s cannot be combined with 'messages' or 'dead_letters', which name their messages", boundParameter)
 	case order.Search == "" && order.Header == format.HeaderMatch{}:
-		return q.checkQueueBound(x, false)
+		return q.checkQueueBound(x, func(s api.Queue) int64 { return s.Ready })
 	}
 
 	const anyHeader = "x-counted" // without values to list, all matches are among the others

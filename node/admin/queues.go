@@ -105,7 +105,7 @@ func (s Queues) describe(q *meta.Queue, st peer.QueueStat, known bool) api.Queue
 	}
 	if known {
 		out.Ready, out.Unacked, out.Consumers = int64(st.Ready), int64(st.Unacked), int64(st.Consumers)
-		out.Scheduled = int64(st.Scheduled)
+		out.Scheduled, out.Retrying = int64(st.Scheduled), int64(st.Retrying)
 	}
 	return out
 }

@@ -123,6 +123,7 @@ var queueGauges = map[string]func(*shard.QueueStats) uint64{
 	"message_bytes_ready":          func(q *shard.QueueStats) uint64 { return q.Bytes.Ready },
 	"message_bytes_unacknowledged": func(q *shard.QueueStats) uint64 { return q.Bytes.Unacked },
 	"message_bytes_ram":            func(q *shard.QueueStats) uint64 { return q.Bytes.InMemory },
+	"messages_retrying":            func(q *shard.QueueStats) uint64 { return q.Retrying },
 	"messages_scheduled":           func(q *shard.QueueStats) uint64 { return q.Scheduled },
 	"messages_ram":                 func(q *shard.QueueStats) uint64 { return q.Bytes.MessagesInMemory },
 }

@@ -239,6 +239,10 @@ func (r *configReader) applyImageUser(defaults *settings.Config) error {
 			"the default user is "+c.DefaultUser+"; RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS choose another")
 		return nil
 	}
+	if hasCredentials && user+password == "" && !hasUserName && !hasPassword {
+		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD do not choose the default user, because the configuration file uses them: "+
+			"the default user is "+c.DefaultUser+", with the well-known password; default_user and default_pass choose another")
+	}
 	if c.DefaultVHost == defaults.DefaultVHost {
 		c.DefaultVHost = cmp.Or(variable("RABBITMQ_VHOST"), c.DefaultVHost)
 	}
@@ -253,7 +257,7 @@ func (r *configReader) applyImageUser(defaults *settings.Config) error {
 		// Restricting the user with loopback_users would not make a well-known password safe: the password is
 		// stored in the cluster, and stays after these variables have changed.
 		if allowed, err := r.boolVariable(remoteAccessVariable); !allowed {
-			return cmp.Or(err, errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE"))
+			return cmp.Or(err, errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set default_pass, or RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE if the configuration file does not use that variable"))
 		}
 		c.DefaultUser, c.DefaultPass = user, "bitnami"
 		c.Advice = append(c.Advice, "the default user "+user+" gets the well-known password of Bitnami's image: "+

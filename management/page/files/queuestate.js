@@ -59,14 +59,26 @@ const sum = (queues, field) => queues.reduce((n, q) => n + (q[field] ?? NaN), 0)
 /** The name to type before deleting many messages, or an unknown number. @param {Obj[]} queues @param {number} n */
 const typed = (queues, n) => (n <= 1000 ? undefined : queues[0].name);
 
+/** A node omits such a count while it is 0. @param {Obj[]} queues @param {string} field */
+const sumOfRare = (queues, field) => queues.reduce((n, q) => n + (q[field] ?? 0), 0);
+
+/** @param {number} n */
+const scheduledToo = (n) => n > 0 && ` ${t('{n} scheduled {n|message|messages} will be deleted too.', { n: exact(n) })}`;
+
 /** The confirmation of a purge. @param {Obj[]} queues */
 export function purgeWarning(queues) {
 	const n = sum(queues, 'messages_ready');
+	const retrying = sumOfRare(queues, 'messages_retrying');
+	const scheduled = sumOfRare(queues, 'messages_scheduled');
 	return {
-		typed: typed(queues, n),
-		loses: Number.isNaN(n)
-			? t('All ready messages will be deleted. Their number is unknown.')
-			: t('{n} ready {n|message|messages} will be deleted.', { n: exact(n) }),
+		typed: typed(queues, n + retrying + scheduled),
+		loses: [
+			Number.isNaN(n)
+				? t('All ready messages will be deleted. Their number is unknown.')
+				: t('{n} ready {n|message|messages} will be deleted.', { n: exact(n) }),
+			retrying > 0 && ` ${t('{n} {n|message that waits|messages that wait} for a retry will be deleted too.', { n: exact(retrying) })}`,
+			scheduledToo(scheduled),
+		],
 	};
 }
 
@@ -74,24 +86,28 @@ export function purgeWarning(queues) {
 export function deleteWarning(queues) {
 	const n = sum(queues, 'messages');
 	const consumers = sum(queues, 'consumers');
-	const scheduled = queues.reduce((all, q) => all + (q.messages_scheduled ?? 0), 0);
+	const scheduled = sumOfRare(queues, 'messages_scheduled');
 	return {
-		typed: typed(queues, n),
+		typed: typed(queues, n + scheduled),
 		loses: [
 			Number.isNaN(n)
 				? t('All messages will be deleted. Their number is unknown.')
 				: t('{n} {n|message|messages} will be deleted.', { n: exact(n) }),
-			scheduled > 0 && ` ${t('{n} scheduled {n|message|messages} will be deleted too.', { n: exact(scheduled) })}`,
+			scheduledToo(scheduled),
 			consumers > 0 && ` ${t('{n} {n|consumer|consumers} will be cancelled.', { n: consumers })}`,
 		],
 	};
 }
 
-/** A stream has no count that could bind. @param {Obj} q @param {string} field */
-const shownOf = (q, field) => ({ shown: q.type === 'stream' ? undefined : q[field] });
+/** A stream has no count that could bind. @param {Obj} q @param {string} field @param {string[]} rareFields */
+function shownOf(q, field, ...rareFields) {
+	const isKnown = q.type !== 'stream' && q[field] !== undefined;
+	return { shown: isKnown ? rareFields.reduce((n, rare) => n + (q[rare] ?? 0), q[field]) : undefined };
+}
 
 /** Purges at most the messages that purgeWarning has counted. @param {Obj} q @param {import('./disposal.js').Send} send */
-export const purgeQueue = (q, send) => send('DELETE', at`queues/${q.vhost}/${q.name}/contents`, undefined, shownOf(q, 'messages_ready'));
+export const purgeQueue = (q, send) =>
+	send('DELETE', at`queues/${q.vhost}/${q.name}/contents`, undefined, shownOf(q, 'messages_ready', 'messages_retrying', 'messages_scheduled'));
 
 /** @param {Obj} q @param {import('./disposal.js').Send} send */
-export const deleteQueue = (q, send) => send('DELETE', at`queues/${q.vhost}/${q.name}`, undefined, shownOf(q, 'messages'));
+export const deleteQueue = (q, send) => send('DELETE', at`queues/${q.vhost}/${q.name}`, undefined, shownOf(q, 'messages', 'messages_scheduled'));

@@ -77,6 +77,8 @@ var differences = []difference{
 	{`GET /api/(queues|users/admin/queues).*`, `(\[\]\.)?(leader|members|online|group|policy|operator_policy|exclusive|internal|internal_owner|effective_policy_definition)(\[\])?`, "queues of all types are replicated, and show the same fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?removals\..*`, "RabbitMQ does not count removals by reason"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?(oldest_message_age.*|backlog_(trend|rate)|time_to_empty)`, "RabbitMQ reports no age or trend"},
+	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?messages_(scheduled|retrying)`, "RabbitMQ does not count these apart"},
+	{`PUT /api/exchanges/contract/new \{"type":"fanout","durable":"yes"\}`, matchAll, "a Boolean can be yes or no"},
 	{`GET /api/(queues|channels|consumers).*`, `.*(channel|connection)_details\.(user_provided_name|deliver_rate)`, "RabbitMQ names a client only in its connection"},
 	{`GET /api/(queues|channels)/.*`, `consumer_details\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},
 	{`GET /api/consumers.*`, `\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},

@@ -126,6 +126,7 @@ export default {
 	'ordered by the key in the header "{name}"': '按消息头 {name} 中的键保持顺序',
 	'client errors': '客户端错误',
 	'needs attention': '需要关注',
+	'{n} {n|message that waits|messages that wait} for a retry will be deleted too.': '{n} 条等待重试的消息也将被删除。',
 	'{n} scheduled {n|message|messages} will be deleted too.': '{n} 条定时消息也将被删除。',
 	'Count by header': '按消息头统计',
 	'Purged:': '已清空：',
