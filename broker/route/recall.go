@@ -9,6 +9,7 @@ import (
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"
+	"warren/mq/schedule"
 )
 
 // ReplayedHeader marks the copy of an acknowledged message. Its value is the name of the queue that kept the original.
@@ -58,6 +59,9 @@ func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
 
 	if dueMs := queue.ScheduledTime(x.ExpiryMs); dueMs != 0 && q.MayHaveScheduled() {
 		m.dueMs, target.scheduling = dueAfterUndo(x, dueMs), schedulingIn(v, q)
+	}
+	if m.dueMs != 0 {
+		m.Content = schedule.Returning(m.Content, m.dueMs, m.NowMs)
 	}
 	return Parcel{Message: m, Targets: []Target{target}, Source: x.Source}
 }

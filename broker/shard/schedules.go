@@ -36,12 +36,13 @@ type schedules struct{ featureBase }
 
 // queueSchedule describes the scheduled messages of a queue.
 type queueSchedule struct {
-	due       timetable
-	isScanned bool   // due has the messages of earlier terms, so all others are ordinary ones
-	unread    mq.Seq // the headers of the messages before it have been read
-	isRead    bool   // so have all others
-	byID      map[scheduleID]shortSeq
-	recurring map[mq.Seq]*recurringMessage
+	due         timetable
+	isScanned   bool   // due has the messages of earlier terms, so all others are ordinary ones
+	unread      mq.Seq // the headers of the messages before it have been read
+	isRead      bool   // so have all others
+	byID        map[scheduleID]shortSeq
+	recurring   map[mq.Seq]*recurringMessage
+	occurrences map[scheduleID]mq.Seq // the latest of each ID
 
 	postponed []timedMessage // recurring messages that are due; a timer is set unless it is empty
 
@@ -70,13 +71,13 @@ func (s shortSeq) seq() mq.Seq { return mq.Seq(binary.LittleEndian.Uint64(append
 // recurringMessage includes the steps that are proposed.
 type recurringMessage struct {
 	*schedule.Recurrence
-	dueMs      int64
-	step       uint32
-	occurrence mq.Seq // the latest that this leader has seen
+	dueMs int64
+	step  uint32
+	id    scheduleID
 }
 
 func newQueueSchedule() *queueSchedule {
-	return &queueSchedule{byID: map[scheduleID]shortSeq{}, recurring: map[mq.Seq]*recurringMessage{}}
+	return &queueSchedule{byID: map[scheduleID]shortSeq{}, recurring: map[mq.Seq]*recurringMessage{}, occurrences: map[scheduleID]mq.Seq{}}
 }
 
 // awaitsSchedule reports whether a queue has messages of which the leader cannot tell yet whether they are scheduled.
@@ -156,7 +157,7 @@ func (sd *schedules) advance(q *leaderQueue, st *queue.Queue) {
 	nextMs := int64(0) // otherwise a scan, a read or a commit dispatches the queue again
 	if s.isRead && !s.isCommitting {
 		nextMs = sd.releaseDue(q, st)
-		q.compactSchedule()
+		q.compactSchedule(st)
 	}
 	sd.l.expiries.watch(q, scheduleTime, nextMs)
 	sd.proposeChanges(q)
@@ -221,21 +222,18 @@ func (sd *schedules) applyRequest(q *leaderQueue, st *queue.Queue, seq mq.Seq, r
 	// What returns from the trash or a backup replaces nothing, because its age is unknown.
 	hasReturned := r.Flags&queue.Undone != 0
 	switch {
-	case hasReturned && hasOlder && !request.Cancels:
-		q.unschedule(seq)
-		return
 	case hasReturned && request.Cancels:
 		hasOlder = hasOlder && (undoneMessages{sd.core, q.id}).Has(older)
-	case hasReturned && request.Recurrence == nil && dueMs <= sd.nowMs():
-		return // it was waiting for room, or would be gone by now, so a successor with its ID must not meet it
+	case hasReturned && hasOlder:
+		q.unschedule(seq)
+		return
 	}
 
 	if request.Recurrence != nil {
-		m := &recurringMessage{Recurrence: request.Recurrence, dueMs: cmp.Or(st.DueTime(seq), dueMs), step: st.Note(seq).Acquired}
+		m := &recurringMessage{Recurrence: request.Recurrence, id: id, dueMs: cmp.Or(st.DueTime(seq), dueMs), step: st.Note(seq).Acquired}
 
 		// Declaring a schedule again must neither repeat an occurrence, nor postpone one.
 		if before := s.recurring[older]; hasOlder && before != nil && before.String() == m.String() {
-			m.occurrence = before.occurrence
 			s.changes = queue.AppendRecurrence(s.changes, m.advanceTo(q, seq, before.dueMs))
 		} else {
 			s.due.add(seq, m.dueMs)
@@ -254,11 +252,8 @@ func (sd *schedules) applyRequest(q *leaderQueue, st *queue.Queue, seq mq.Seq, r
 }
 
 func (s *queueSchedule) noteIfOccurrence(seq mq.Seq, c mq.Content, dueMs int64) {
-	if len(s.recurring) == 0 {
-		return
-	}
-	if m := s.recurring[s.byID[hashID(schedule.OccurrenceID(c, dueMs))].seq()]; m != nil {
-		m.occurrence = seq
+	if id := schedule.OccurrenceID(c, dueMs); id != "" {
+		s.occurrences[hashID(id)] = seq
 	}
 }
 
@@ -323,7 +318,7 @@ func (sd *schedules) release(q *leaderQueue, seqs []mq.Seq) {
 
 // isCongested reports whether an occurrence would have to wait for its queue. Those of a full one must not pile up.
 func (sd *schedules) isCongested(q *leaderQueue, st *queue.Queue, m *recurringMessage) bool {
-	return st.Live(m.occurrence) || sd.blocked != nil && sd.blocked.Blocks(q.id)
+	return st.Live(q.schedule.occurrences[m.id]) || sd.blocked != nil && sd.blocked.Blocks(q.id)
 }
 
 // postpone returns an item to the schedule after a while, so that it does not hold up the others.
@@ -359,12 +354,15 @@ func (sd *schedules) recur(q *leaderQueue, seq mq.Seq, dueMs, nextMs int64) {
 }
 
 // compactSchedule forgets the messages that are no longer scheduled, once they outnumber the others.
-func (q *leaderQueue) compactSchedule() {
+func (q *leaderQueue) compactSchedule(st *queue.Queue) {
 	s, n := q.schedule, q.dispatcher.Scheduled()
 	s.due.compact(2*n, q.isStaleInSchedule) // a recurring message can have two items
 
 	if len(s.byID) > 2*n+timetableSlack {
 		maps.DeleteFunc(s.byID, func(_ scheduleID, m shortSeq) bool { return !q.dispatcher.IsScheduled(m.seq()) })
 		maps.DeleteFunc(s.recurring, func(seq mq.Seq, _ *recurringMessage) bool { return !q.dispatcher.IsScheduled(seq) })
+	}
+	if len(s.occurrences) > 2*(n+q.dispatcher.Withdrawn())+timetableSlack {
+		maps.DeleteFunc(s.occurrences, func(_ scheduleID, seq mq.Seq) bool { return !st.Live(seq) })
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 	"unicode/utf8"
 
 	"warren/internal/typed"
@@ -79,7 +80,7 @@ func (r Request) FirstMs(nowMs int64) int64 {
 func Delivered(c mq.Content, dueMs int64) mq.Content {
 	if format.MayContain(c, TimeHeader) {
 		h := headers{values: format.HeadersWithExactTimes(c, TimeHeader)}
-		if read(&h, TimeHeader, func(v any) (int64, error) { return parseTime(v, nil) }) > dueMs {
+		if h.time(TimeHeader, read(&h, ZoneHeader, parseZone)) > dueMs {
 			c = format.WithHeader(c, TimeHeader, dueMs)
 		}
 	}
@@ -88,13 +89,27 @@ func Delivered(c mq.Content, dueMs int64) mq.Content {
 	}
 
 	if !format.IsAMQP10(c) { // its application properties cannot change
-		c = format.WithoutHeader(format.WithoutHeader(c, RecurrenceHeader), ZoneHeader)
+		c = format.WithoutHeader(c, RecurrenceHeader)
 	}
 	return format.WithHeader(c, DueHeader, dueMs)
 }
 
+// Returning returns a scheduled message as it comes back from the trash or a backup. If it is due by then, its ID has no
+// effect, as for any message that is due. The stored message says so, because all leaders must treat it alike.
+func Returning(c mq.Content, dueMs, nowMs int64) mq.Content {
+	r, _ := Read(c, "") // its publisher's node has checked it
+	if dueMs > nowMs || r.ID == "" || r.Recurrence != nil || r.Cancels {
+		return c
+	}
+	return Delivered(c, dueMs)
+}
+
 // OccurrenceID returns the ID of a message that Delivered has made for dueMs, and otherwise "".
 func OccurrenceID(c mq.Content, dueMs int64) string {
+	if !format.MayContain(c, DueHeader) {
+		return ""
+	}
+
 	h := headers{values: format.Headers(c)}
 	if ms, _ := h.values.Int(DueHeader); ms != dueMs {
 		return ""
@@ -110,16 +125,14 @@ type headers struct {
 
 func (h *headers) request(timeHeader string) Request {
 	zone := read(h, ZoneHeader, parseZone)
-	parseTimeInZone := func(v any) (int64, error) { return parseTime(v, zone) }
-
 	r := Request{
-		DueMs:      read(h, TimeHeader, parseTimeInZone),
+		DueMs:      h.time(TimeHeader, zone),
 		ID:         read(h, IDHeader, parseID),
 		Recurrence: read(h, RecurrenceHeader, func(v any) (*Recurrence, error) { return parseRecurrence(v, zone) }),
 		Cancels:    read(h, CancelHeader, parseBool),
 	}
 	if timeHeader != "" {
-		r.DueMs = max(r.DueMs, read(h, timeHeader, parseTimeInZone))
+		r.DueMs = max(r.DueMs, h.time(timeHeader, zone))
 	}
 
 	_, isCopy := h.values.Get(DueHeader)
@@ -134,6 +147,10 @@ func (h *headers) request(timeHeader string) Request {
 		h.fail(RecurrenceHeader, errNeedsID)
 	}
 	return r
+}
+
+func (h *headers) time(name string, zone *time.Location) (ms int64) {
+	return read(h, name, func(v any) (int64, error) { return parseTime(v, zone) })
 }
 
 var errNeedsID = errors.New("it needs the header " + IDHeader)

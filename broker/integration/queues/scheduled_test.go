@@ -161,6 +161,7 @@ func TestOccurrencesDoNotPileUpBeforeAFullQueue(t *testing.T) {
 		j.publish("tick", schedule.IDHeader, "clock", schedule.RecurrenceHeader, "@every 1s")
 		for node := range 4 {
 			brokertest.AdvanceTime(5 * time.Second)
+			j.publish("tick", schedule.IDHeader, "clock", schedule.RecurrenceHeader, "@every 1s")
 			j.failOver(node + 1)
 		}
 		brokertest.AdvanceTime(5 * time.Second)

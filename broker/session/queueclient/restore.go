@@ -1,6 +1,7 @@
 package queueclient
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/mq/schedule"
 )
 
 // After these errors some messages of a Restore may be missing. Restoring them again is safe.
@@ -43,8 +45,7 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 		return 0, mq.Errorf(mq.PreconditionFailed, "the backup has scheduled messages, which need feature level %d: finish the upgrade first", meta.LevelSchedules)
 	}
 	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
-		m := restoredMessage(q, sourceID, &messages[i])
-		m.NowMs = c.nowMs()
+		m := restoredMessage(q, sourceID, &messages[i], c.nowMs())
 		if c.meta.View().Level() < meta.LevelUndoneFirst {
 			m.Flags &^= queue.Undone
 		}
@@ -128,13 +129,14 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 	return nil
 }
 
-func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.Message {
+func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored, nowMs int64) outbox.Message {
 	m := outbox.Message{
 		Flags: stored.Flags &^ (queue.Refusable | queue.WaitsInLine), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
-		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}},
+		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}}, NowMs: nowMs,
 	}
 	if isScheduled(*stored) || q.Role == meta.RoleDelayed && stored.Flags&queue.Scheduled != 0 {
 		m.Flags |= queue.Undone // so that it does not replace a newer message with its ID
+		m.Content = schedule.Returning(m.Content, cmp.Or(queue.ScheduledTime(stored.ExpiryMs), stored.ExpiryMs), nowMs)
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
 	if stored.DeadLetter != nil { // Delivered would flag all earlier messages as redelivered

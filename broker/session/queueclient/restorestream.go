@@ -70,7 +70,7 @@ func (c *Client) RescueStream(ctx context.Context, q *meta.Queue, source uint64,
 	var command mq.Content
 	appended, err := c.enqueueAll(ctx, q, len(parts), func(i int) outbox.Message {
 		command = stream.Rescue(command, parts[i].Chunk)
-		m := restoredMessage(q, source, &mq.Stored{Seq: mq.Seq(parts[i].Chunk.Header().Next()), Content: command})
+		m := restoredMessage(q, source, &mq.Stored{Seq: mq.Seq(parts[i].Chunk.Header().Next()), Content: command}, 0)
 		m.Flags = queue.StreamCommand
 		return m
 	})

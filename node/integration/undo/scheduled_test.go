@@ -41,6 +41,21 @@ func TestUndoneMessageReplacesNone(t *testing.T) {
 	})
 }
 
+func TestUndoneMessageThatIsDueIsDelivered(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.fill("q", 0, nil)
+		s.schedule("old", dueIn("a", time.Minute))
+		entry := s.remove("purge_queue q")
+		s.schedule("new", dueIn("a", time.Hour))
+
+		nodetest.PassTime(t, 2*time.Minute)
+		s.ctl("undo " + entry)
+		nodetest.PassTime(t, time.Second)
+		s.wantBodies("q", []string{"old"})
+		s.wantOutput("list_scheduled_messages q --id=a", "\ta\t")
+	})
+}
+
 func TestUndoneScheduleKeepsItsTimes(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		s.fill("q", 0, nil)
@@ -66,7 +81,8 @@ func TestUndoneScheduleKeepsItsTimes(t *testing.T) {
 func TestMessageThatIsSentEarlySchedulesNothing(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		s.fill("q", 0, nil)
-		s.schedule("reminder", dueIn("a", time.Hour))
+		inTwoHours := time.Now().UTC().Add(-3 * time.Hour).Format(time.DateTime)
+		s.schedule("reminder", amqp091.Table{"x-schedule-id": "a", "x-opt-delivery-time": inTwoHours, "x-schedule-zone": "America/New_York"})
 		s.ctl("send_scheduled_message q --id=a")
 		nodetest.PassTime(t, time.Second)
 
@@ -105,6 +121,7 @@ func TestMoveNamesTheScheduledMessagesThatItLeaves(t *testing.T) {
 		s.schedule("later", dueIn("a", time.Hour))
 
 		s.wantOutput("move_messages q --delete --positions=2", "0 messages processed", "scheduled")
+		s.wantRefusal("", "move_messages q --to-exchange=amq.direct", "no destination")
 		s.wantOutput("move_messages q --delete", "1 message processed, 1 remains", "scheduled")
 	})
 }
