@@ -47,7 +47,9 @@ type job struct {
 	Progress
 	cancelled chan struct{} // closed by Cancel
 
-	destinationFull bool // its only destination has refused messages; used by its goroutine alone
+	// Its goroutine alone uses these.
+	destinationFull bool // its only destination has refused messages
+	leavesScheduled bool
 }
 
 // New returns a Mover without orders.
@@ -162,6 +164,9 @@ func (m *Mover) run(x *job) {
 		x.State, x.Reason = Failed, cmp.Or(x.Reason, errorText(err))
 	default:
 		x.State, x.Total = Done, x.Moved+x.Taken+x.Stayed
+		if x.leavesScheduled {
+			x.Reason = cmp.Or(x.Reason, "scheduled messages stay until they are due, or are cancelled")
+		}
 	}
 }
 
@@ -366,7 +371,8 @@ func (m *Mover) leaveScheduled(x *job, messages []browse.Message) []browse.Messa
 	count := len(messages)
 	messages = slices.DeleteFunc(messages, func(b browse.Message) bool { return b.State == browse.Scheduled })
 	if left := count - len(messages); left > 0 {
-		m.recordOutcome(x, Outcome{}, uint64(left), "scheduled messages stay until they are due, or are cancelled")
+		m.recordOutcome(x, Outcome{}, uint64(left), "")
+		x.leavesScheduled = true
 	}
 	return messages
 }
