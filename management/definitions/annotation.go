@@ -142,6 +142,22 @@ func queueArguments(args, fileAnnotation mq.Table, addsDefaultType bool) mq.Tabl
 	return meta.WithGiven(values, annotation)
 }
 
+// queueArguments reads the arguments of a queue in a file. Warren writes a Boolean as such, so a text in its place is
+// one that an early release has stored without effect. It must not gain one.
+func (p *Plan) queueArguments(r *record, addsDefaultType bool) mq.Table {
+	given := p.readArguments(r)
+	values, annotation := meta.CutGiven(queueArguments(given, r.table(annotationField), addsDefaultType))
+
+	for i, f := range values {
+		text, _ := given.Get(f.Key)
+		if p.fromWarren && isText(text) && queuearg.Argument(f.Key).Type == queuearg.Boolean {
+			values[i].Value = text
+			annotation = slices.DeleteFunc(annotation, func(a mq.Field) bool { return a.Key == f.Key })
+		}
+	}
+	return meta.WithGiven(values, annotation)
+}
+
 // PolicyDefinition returns a policy's Definition and Given, from the definition that an operator gave.
 func PolicyDefinition(definition mq.Table) (values, annotation mq.Table) {
 	return annotate(definition, "", nil)

@@ -481,7 +481,7 @@ func (p *Plan) planQueue(r *record) {
 
 	r.checkSettings("arguments", "x-")
 	h := cmp.Or(p.vhosts[key.vhost], p.view.VHost(key.vhost))
-	args := queueArguments(p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
+	args := p.queueArguments(r, defaultsToQuorum(h))
 	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)
 	if _, hasType := args.Get(queueTypeKey); !hasType && defaultsToStream(h) && durable && !autoDelete { // so that its arguments are checked as a stream's
 		args = append(mq.Table{{Key: queueTypeKey, Value: "stream"}}, args...)

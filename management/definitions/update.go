@@ -67,7 +67,7 @@ func (p *Plan) readDeclarationOf(r *record, q *meta.Queue) mq.QueueDeclare {
 		return d
 	}
 
-	d.Args = queueArguments(p.readArguments(r), r.table(annotationField), false)
+	d.Args = p.queueArguments(r, false)
 
 	keepPresentTypes(d.Args, present)
 

@@ -19,7 +19,7 @@ func (q *request) boolParam(name string) bool {
 func (q *request) checkBoolParams(names ...string) error {
 	query := q.URL.Query()
 	for _, name := range names {
-		if _, err := typed.Bool(query.Get(name)); err != nil && query.Get(name) != "" {
+		if _, err := typed.Bool(query.Get(name)); err != nil && query.Has(name) {
 			return badRequest("%s must be true or false, not '%s'", name, query.Get(name))
 		}
 	}

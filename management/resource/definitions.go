@@ -162,7 +162,7 @@ func (q *request) readPlan(vhost, links string) (*definitions.Plan, error) {
 	}
 	options := definitions.Options{VHost: vhost, IntoVHost: vhost != "", SkipLinks: !withLinks}
 
-	if err := q.checkBoolParams("update"); err != nil {
+	if err := q.checkBoolParams("update"); err != nil && q.URL.Query().Get("update") != "" {
 		return nil, err
 	}
 	if q.boolParam("update") {
