@@ -156,12 +156,18 @@ func TestConsumersOnProbationUseTheirTurns(t *testing.T) {
 		const messages = 60
 		h.LimitDeliveries()
 		s, in, queues := h.Nodes[1].Connect(t), brokertest.NewInbox(), []string{"a", "b", "c"}
+		var ids []mq.ConsumerID
 		for _, q := range queues {
 			s.MustDeclare(t, mq.QueueDeclare{Name: q, Durable: true, Args: brokertest.Args("x-consumer-timeout", int32(60_000))})
-			s.MustConsume(t, mq.ConsumeSpec{Queue: q}, in)
+			ids = append(ids, s.MustConsume(t, mq.ConsumeSpec{Queue: q, Prefetch: messages + 1}, writingInbox{in}))
 			publishRepeated(t, s, q, 1, "forgotten")
 		}
 		brokertest.AdvanceTime(65 * time.Second)
+
+		// They respond, so that they get more than one message at a time.
+		if err := s.Settle(t.Context(), mq.Settlement{Verdict: mq.Ack, Revoked: ids}); err != nil {
+			t.Fatal(err)
+		}
 		release := exhaustDeliveries(h.Nodes[1])
 		for _, q := range queues {
 			publishRepeated(t, s, q, messages, strings.Repeat("m", 20_000))
