@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"warren/broker/admin/move"
+	"warren/internal/testwait"
 	"warren/internal/typed"
 	"warren/management/openapi/openapitest"
 	"warren/test/harness/client"
@@ -95,8 +97,12 @@ type httpRequest struct {
 	method, path, query, body string
 }
 
-func (r httpRequest) send() client.Response {
-	return r.server.Do(r.t, r.method, r.path+"?"+r.query, r.body)
+func (r httpRequest) send() (got client.Response) {
+	testwait.For(r.t, "the end of earlier moves", func() bool {
+		got = r.server.Do(r.t, r.method, r.path+"?"+r.query, r.body)
+		return !strings.Contains(string(got.Body), move.ErrTooMany.Text)
+	})
+	return got
 }
 
 func (r httpRequest) withParameter(name, text string) httpRequest {

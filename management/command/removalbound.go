@@ -38,7 +38,7 @@ func ParseBound(name, text string) (Bound, error) {
 }
 
 func boundOption() Option {
-	return Option{Name: "max-removed", Value: "<n>", Help: "Change nothing if that would remove more messages than this, such as the number in a preview", IsNew: true}
+	return Option{Name: "max-removed", Integer: true, Value: "<n>", Help: "Change nothing if that would remove more messages than this, such as the number in a preview", IsNew: true}
 }
 
 // Check refuses a request that would remove too many things of a kind. A negative n is unknown.

@@ -27,7 +27,7 @@ func TestCommandDefinitionsValid(t *testing.T) {
 			t.Errorf("%s: NumArgs = %+v, want Min <= Max and any password as the last argument", c.Name, c.NumArgs)
 		}
 		for _, o := range c.Options { // options are parsed before the command is known
-			o.Value, o.Help, o.Integer, o.Unit = "", "", false, 0
+			o = command.Option{Name: o.Name, Letter: o.Letter, Default: o.Default, OneOf: o.OneOf, Repeats: o.Repeats}
 			if other, known := options[o.Name]; known && other != o {
 				t.Errorf("%s defines --%s differently from another command", c.Name, o.Name)
 			}
