@@ -54,7 +54,7 @@ func TestResponseNamesTheEntry(t *testing.T) {
 
 func TestPermanentRequestLeavesNothing(t *testing.T) {
 	withEachRemoval(t, func(t *testing.T, s *site, r removalRequest) {
-		for _, malformed := range []string{"permanent", "permanent=1", "permanent=TRUE", "permanent=false&permanent=true", "permanent=true;a", "permanent=%zz"} {
+		for _, malformed := range []string{"permanent", "permanent=", "permanent=2", "permanent=false&permanent=true", "permanent=true;a", "permanent=%zz"} {
 			s.request("guest", 400, r.method, r.path+"?"+malformed, r.body)
 		}
 

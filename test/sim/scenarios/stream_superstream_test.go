@@ -165,8 +165,8 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 		}
 		f.checkEqual("status of the first PUT", put(`{"binding-keys":"b, a","arguments":{"max-length-bytes":20000000000}}`), http.StatusNoContent)
 		f.checkEqual("status of a conflicting PUT", put(`{"partitions":"1"}`), http.StatusBadRequest)
-		_, ok := f.ctl("add_super_stream", "c", "max-age=7D")
-		f.checkEqual("success with a max-age that is not ISO 8601", ok, false)
+		_, ok := f.ctl("add_super_stream", "c", "max-age=soon")
+		f.checkEqual("success with a max-age that is no duration", ok, false)
 		f.ctl("add_super_stream", "c", "partitions=1", "max-age=P1DT1M", "max-length-bytes=2kb")
 		f.checkEqual("queues", f.queueNames(), "c-0; h-a; h-b")
 		for queue, argument := range map[string]string{"c-0": `"x-max-age":"86460s","x-max-length-bytes":2000,`, "h-a": `"x-max-length-bytes":20000000000,`} {
