@@ -13,7 +13,6 @@ const pacedHeadroomMax, pacedHeadroomPercent = 8 << 30, 37
 func (n *Node) newBackgroundIO(files vfs.FS) *background.Scheduler {
 	s := background.New(files)
 	s.Tune(n.cfg.Tuning.Limits)
-	s.FitMemory(int64(n.cfg.TotalMemory()))
 	s.SetUrgent(!hasRoomForPacing(n.diskMeter.Measure(), 0)) // opening the log already removes files
 	return s
 }

@@ -84,7 +84,7 @@ func (fs pacedFS) Remove(name string) error {
 		return err
 	}
 
-	fs.s.unflushed.noteRemoval(name, fs.s.stepBytes)
+	fs.s.unflushed.forget(name)
 	return nil
 }
 
@@ -121,11 +121,11 @@ func (f *pacedFile) noteWritten(off int64, bytes int) {
 // WriteOut flushes the range in steps. The part that is known to be flushed needs none.
 func (f *pacedFile) WriteOut(from, to int64) error {
 	for from < to {
-		step, isUnflushed := f.s.unflushed.nextStep(f.name, span{from, to}, f.s.stepBytes)
-		if isUnflushed {
-			f.s.awaitFlushStep(f.kind, step)
+		if _, unflushed := f.s.unflushed.nextStep(f.name, span{from, to}, f.s.stepBytes); unflushed.bytes() > 0 {
+			f.s.awaitFlushStep(f.kind, unflushed)
 		}
 
+		step, _ := f.s.unflushed.nextStep(f.name, span{from, to}, f.s.stepBytes) // flushOldData may have gone on meanwhile
 		if err := f.File.WriteOut(step.from, step.to); err != nil {
 			return err
 		}

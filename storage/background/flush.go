@@ -9,16 +9,13 @@ import (
 )
 
 const (
-	// flushAge is how long a file stays in the page cache at most. A backlog that is consumed within seconds is
-	// written only if a snapshot needs it. Linux would flush the whole file at once after 30 s.
+	// flushAge is how long less than a step stays in the page cache.
 	flushAge = 20 * time.Second
-	// Data beyond 1/unflushedDivisor of the memory is flushed sooner. Linux would begin at a tenth of the memory that
-	// programs leave, and at full speed.
-	unflushedDivisor = 16
 	// Less than 1/restDivisor of a step is left to the kernel, which flushes many small files with fewer requests.
 	restDivisor = 16
-	// flushInterval is how often the new data of older files is flushed.
-	flushInterval = time.Second
+	// flushInterval is how often whole steps are flushed. Data that waits would stall the log whenever another program
+	// syncs the disk.
+	flushInterval = 250 * time.Millisecond
 	// flushHorizon sets the least rate, at which all unflushed data of a kind would be flushed in that time.
 	flushHorizon = 8 * time.Second
 )
@@ -32,7 +29,7 @@ func (s *Scheduler) awaitFlushStep(kind Kind, step span) {
 	s.awaitStep(&s.flushPace, float64(step.bytes())/float64(s.stepBytes), backlogSteps/flushHorizon.Seconds())
 }
 
-// flushOldData flushes the data that no caller has flushed in time, until ctx ends. It does not wake while there is none.
+// flushOldData flushes the data that no caller has flushed, until ctx ends. It does not wake while there is none.
 func (s *Scheduler) flushOldData(ctx context.Context) {
 	for {
 		select {
@@ -45,16 +42,16 @@ func (s *Scheduler) flushOldData(ctx context.Context) {
 			var files []*unflushedFile
 			files, remain = s.unflushed.listByAge(s.stepBytes)
 			for _, f := range files {
-				s.flushIfDue(ctx, f)
+				s.flushFile(ctx, f)
 			}
 		}
 	}
 }
 
-// flushIfDue flushes at most the data that a file has now. Later data waits for the next pass, and so for the other files.
-func (s *Scheduler) flushIfDue(ctx context.Context, f *unflushedFile) {
+// flushFile flushes at most the data that a file has now. Later data waits for the next pass, and so for the other files.
+func (s *Scheduler) flushFile(ctx context.Context, f *unflushedFile) {
 	for left := s.unflushed.bytesToFlush(f, s.stepBytes); left > 0; left -= s.stepBytes {
-		if ctx.Err() != nil || !s.unflushed.isDue(f, s.stepBytes, s.unflushedBytesMax) {
+		if ctx.Err() != nil {
 			return
 		}
 

@@ -12,37 +12,6 @@ import (
 
 var errInjected = errors.New("injected")
 
-func TestShortBacklogIsNotFlushed(t *testing.T) {
-	runFixture(t, func(t *testing.T, fx *fixture) {
-		// The consumers lag by a file and a half, for minutes.
-		for i := range 30 {
-			f := fx.create(fmt.Sprint("/", i), 0)
-			for second := range 8 {
-				fx.appendSteps(f, 16)
-				fx.sleep(time.Second)
-				if second == 3 {
-					fx.must(fx.files.Remove(fmt.Sprint("/", i-1)))
-				}
-			}
-		}
-
-		if n := fx.countFlushes(); n > 0 {
-			t.Errorf("%d steps were flushed", n)
-		}
-	})
-}
-
-func TestOldDataIsFlushedBeforeTheKernelWould(t *testing.T) {
-	runFixture(t, func(t *testing.T, fx *fixture) {
-		fx.must(fx.create("/a", 100).Close())
-		fx.sleep(29 * time.Second)
-
-		if fx.countFlushes() != 100 || fx.unflushedSteps() != 0 {
-			t.Errorf("%d steps were flushed and %d are left, want 100 and 0", fx.countFlushes(), fx.unflushedSteps())
-		}
-	})
-}
-
 func TestManyFilesBelowAStepAreFlushed(t *testing.T) {
 	const files = 250
 	runFixture(t, func(t *testing.T, fx *fixture) {
@@ -82,29 +51,15 @@ func TestSteadyWriterIsFlushedInWholeSteps(t *testing.T) {
 	})
 }
 
-func TestGrowingBacklogIsFlushedAsItArrives(t *testing.T) {
+func TestBacklogIsFlushedAsItArrives(t *testing.T) {
 	runFixture(t, func(t *testing.T, fx *fixture) {
 		for i := range 30 {
 			fx.create(fmt.Sprint("/", i), 20)
-			fx.create("/small", 0).Write([]byte("another queue's tail"))
-			fx.must(fx.files.Remove("/small"))
 			fx.sleep(time.Second)
-		}
 
-		if steps := fx.unflushedSteps(); steps > 40 {
-			t.Errorf("%d steps are unflushed, want at most those of two seconds", steps)
-		}
-	})
-}
-
-func TestDataBeyondTheMemoryShareIsFlushed(t *testing.T) {
-	fitMemory := func(s *Scheduler) { s.FitMemory(unflushedDivisor * 50 * testStepBytes) }
-	runFixtureOn(t, func(mem *vfs.Mem) vfs.FS { return mem }, fitMemory, func(t *testing.T, fx *fixture) {
-		fx.create("/a", 100)
-		fx.sleep(5 * time.Second)
-
-		if steps := fx.unflushedSteps(); steps != 50 {
-			t.Errorf("%d steps are unflushed, want 50", steps)
+			if steps := fx.unflushedSteps(); steps > 0 {
+				t.Fatalf("%d steps are unflushed after a second", steps)
+			}
 		}
 	})
 }
@@ -118,8 +73,8 @@ func TestIdleSchedulerKeepsNoState(t *testing.T) {
 		fx.sleep(time.Minute)
 
 		fx.stop()
-		if u := &fx.unflushed; len(u.byName)+len(u.growth)+len(u.failed) > 0 || fx.unflushedSteps() != 0 {
-			t.Errorf("left are the files %v, the directories %v and the failures %v", u.byName, u.growth, u.failed)
+		if u := &fx.unflushed; len(u.byName)+len(u.failed) > 0 || fx.unflushedSteps() != 0 {
+			t.Errorf("left are the files %v and the failures %v", u.byName, u.failed)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package background
 
 import (
 	"context"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,8 +32,6 @@ func (k Kind) followsPublishers() bool { return k != Snapshots && k != Transfers
 type Scheduler struct {
 	fs        vfs.FS
 	stepBytes int64
-	// unflushedBytesMax is the most data that may wait for flushAge.
-	unflushedBytesMax int64
 
 	logLatency          logLatency
 	flushPace, freePace pace
@@ -48,7 +45,7 @@ type Scheduler struct {
 
 // New returns a Scheduler for the disk of a file system.
 func New(fs vfs.FS) *Scheduler {
-	s := &Scheduler{fs: fs, stepBytes: vfs.StepBytes, unflushedBytesMax: math.MaxInt64}
+	s := &Scheduler{fs: fs, stepBytes: vfs.StepBytes}
 	s.unflushed.init()
 	s.removed.init(descriptors.Current().RemovedFiles())
 	return s
@@ -58,14 +55,6 @@ func New(fs vfs.FS) *Scheduler {
 func (s *Scheduler) Tune(l tuning.Limits) {
 	const stepBytesMin = 512
 	s.stepBytes = max(tuning.Lower(l.ChunkBytes, s.stepBytes), stepBytesMin)
-}
-
-// FitMemory adapts the Scheduler to the memory of its machine or container, or 0 if that is unknown. It must be called
-// before Run.
-func (s *Scheduler) FitMemory(totalBytes int64) {
-	if totalBytes > 0 {
-		s.unflushedBytesMax = totalBytes / unflushedDivisor
-	}
 }
 
 // Run flushes old data and frees the space of removed files, until ctx ends. It frees all of that space before it returns,

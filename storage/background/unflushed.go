@@ -20,7 +20,6 @@ type unflushedFile struct {
 	firstWrittenAt time.Time
 	lastWrittenAt  time.Time
 	unflushedSince time.Time     // when span was last empty, or a pass of flushOldData ended
-	growth         *growth       // of its directory
 	flushing       chan struct{} // set during a step of flushOldData, and closed at its end
 }
 
@@ -42,7 +41,6 @@ type unflushedFiles struct {
 	byName map[string]*unflushedFile
 	failed map[string]error // the files for which a step of flushOldData has failed
 	kinds  map[Kind]*KindStats
-	growth growthByDir
 }
 
 func (u *unflushedFiles) init() {
@@ -50,7 +48,6 @@ func (u *unflushedFiles) init() {
 	u.byName = map[string]*unflushedFile{}
 	u.failed = map[string]error{}
 	u.kinds = map[Kind]*KindStats{}
-	u.growth = growthByDir{}
 }
 
 func (u *unflushedFiles) addKind(kind Kind) {
@@ -75,19 +72,6 @@ func (u *unflushedFiles) bytesOf(kind Kind) int64 {
 	return u.kinds[kind].UnflushedBytes
 }
 
-// isDue reports whether a file's data should leave the page cache now. bytesMax limits that of all files.
-func (u *unflushedFiles) isDue(f *unflushedFile, stepBytes, bytesMax int64) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	total := int64(0)
-	for _, stats := range u.kinds {
-		total += stats.UnflushedBytes
-	}
-
-	isOld := time.Since(f.firstWrittenAt) >= flushAge
-	return isOld || total > bytesMax || f.growth.isLasting(stepBytes)
-}
-
 func (u *unflushedFiles) noteWritten(name string, kind Kind, written span) {
 	now := time.Now()
 	u.mu.Lock()
@@ -96,12 +80,10 @@ func (u *unflushedFiles) noteWritten(name string, kind Kind, written span) {
 
 	f := u.byName[name]
 	if f == nil {
-		f = &unflushedFile{name: name, kind: kind, firstWrittenAt: now, growth: u.growth.of(name)}
+		f = &unflushedFile{name: name, kind: kind, firstWrittenAt: now}
 		u.byName[name] = f
 		signal(u.added)
 	}
-
-	f.growth.add(written.bytes(), now)
 
 	if f.span.bytes() > 0 {
 		written = span{min(f.span.from, written.from), max(f.span.to, written.to)}
@@ -147,16 +129,16 @@ func (u *unflushedFiles) isWhollyUnflushed(name string) bool {
 	return s.from == 0 && s.to > 0
 }
 
-// nextStep returns the beginning of wanted that is either flushed, or at most stepBytes long.
-func (u *unflushedFiles) nextStep(name string, wanted span, stepBytes int64) (step span, isUnflushed bool) {
-	unflushed := u.spanOf(name)
-	switch {
-	case unflushed.bytes() == 0 || unflushed.to <= wanted.from:
-		return wanted, false
-	case wanted.from < unflushed.from:
-		return span{wanted.from, min(wanted.to, unflushed.from)}, false
+// nextStep returns the beginning of wanted whose unflushed part has at most stepBytes, and that part.
+func (u *unflushedFiles) nextStep(name string, wanted span, stepBytes int64) (step, unflushed span) {
+	all := u.spanOf(name)
+	first := max(wanted.from, all.from)
+	if first >= min(wanted.to, all.to) {
+		return wanted, span{}
 	}
-	return span{wanted.from, min(wanted.to, wanted.from+stepBytes)}, true
+
+	end := min(wanted.to, first+stepBytes)
+	return span{wanted.from, end}, span{first, end}
 }
 
 // forget is called when a name ceases to mean the file that it has meant.
@@ -165,18 +147,6 @@ func (u *unflushedFiles) forget(name string) {
 	defer u.mu.Unlock()
 	u.dropLocked(name)
 	delete(u.failed, name)
-}
-
-// noteRemoval is like forget. The removal of a file below bytesMin does not show that a backlog is being consumed.
-func (u *unflushedFiles) noteRemoval(name string, bytesMin int64) {
-	u.mu.Lock()
-	f := u.byName[name]
-	if f == nil || f.span.to >= bytesMin {
-		u.growth.end(name)
-	}
-	u.mu.Unlock()
-
-	u.forget(name)
 }
 
 func (u *unflushedFiles) dropLocked(name string) {
@@ -225,8 +195,6 @@ func (u *unflushedFiles) listByAge(stepBytes int64) (files []*unflushedFile, rem
 			u.dropLocked(f.name)
 		}
 	}
-
-	u.growth.dropQuiet(u.byName)
 
 	slices.SortFunc(files, func(a, b *unflushedFile) int {
 		return cmp.Or(a.firstWrittenAt.Compare(b.firstWrittenAt), cmp.Compare(a.name, b.name))
