@@ -48,6 +48,7 @@ func (cq *compactedQueues) serveArrival(a peer.Request, rec *meta.Queue, seq mq.
 		return
 	}
 	cq.l.requests.add(cq.l.ensureQueue(rec).id, arrivalRequest, request{Request: a, key: uint64(seq)})
+	cq.l.proposer.ExpediteOwn() // the removal may be waiting already
 }
 
 func (cq *compactedQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {

@@ -122,7 +122,8 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	if len(all) == 0 {
 		return
 	}
-	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
+	// The next message of a key may await a removal, and so may a transaction's commit or a request.
+	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() || xs.l.requests.awaitRemovals(id)
 	xs.l.proposer.Add(proposer.Part{Ops: xs.appendRemovals(nil, id, all), Own: true, Idle: !awaited})
 }
 

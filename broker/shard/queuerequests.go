@@ -93,7 +93,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, reason peer.StatReas
 // servePurge proposes the removal of all present messages that are not checked out.
 func (l *leader) servePurge(a peer.Request, rec *meta.Queue, trashing *queue.Trashing) {
 	st := l.state.Queue(rec.ID)
-	if st == nil {
+	if st == nil || st.Count() == 0 { // safe without an entry: this leader is up to date, and so has every confirmed message
 		a.OK(peer.CallPurge, 0)
 		return
 	}

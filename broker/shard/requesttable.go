@@ -49,6 +49,11 @@ func (t requestTable) list(id mq.QueueID, kind requestKind) []request {
 	return t[requestSlot{id, kind}]
 }
 
+// awaitRemovals reports whether a request has its response only when messages have left a queue.
+func (t requestTable) awaitRemovals(id mq.QueueID) bool {
+	return len(t.list(id, moveRequest))+len(t.list(id, cancelRequest))+len(t.list(id, arrivalRequest)) > 0
+}
+
 func (t requestTable) set(id mq.QueueID, kind requestKind, all []request) {
 	if len(all) == 0 {
 		delete(t, requestSlot{id, kind})

@@ -73,6 +73,7 @@ func (cs *closings) keepDeleted(id mq.QueueID, entry *meta.TrashEntry) {
 
 	kept := entry.Queue(id)
 	var ops []byte
+	mayDelete := true
 	switch {
 	case !st.IsTrashed():
 		if !knowsDelivered {
@@ -86,13 +87,13 @@ func (cs *closings) keepDeleted(id mq.QueueID, entry *meta.TrashEntry) {
 		ops = queue.AppendErase(nil, id, queue.DeletionEntry, true)
 	case !st.IsRecalling() && cs.host.View().QueueByID(kept.Into) != nil:
 		ops = appendRecall(nil, id, entry.VHost, kept.Name, queue.Recall{ID: rand.Uint64(), Entry: queue.DeletionEntry}, kept.Into, nil)
+		mayDelete = false // the queue stays until its kept messages have arrived
 	default:
 		return
 	}
 
-	// It ends its entry, because it may delete the queue.
 	cs.trashed.proposing[id] = true
-	cs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Last: true, Applied: func() {
+	cs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Last: mayDelete, Applied: func() {
 		delete(cs.trashed.proposing, id)
 		cs.continueTrashed(id)
 	}})

@@ -320,6 +320,20 @@ func TestMQTTMessageIsPublishedAtItsRelease(t *testing.T) {
 	})
 }
 
+func TestMQTTReleaseAwaitsOnlyCommits(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		d := connectDevice(t, h.Nodes[2], mqtt.Connect{Expiry: time.Hour})
+		d.checkOutcome(d.store(1, deviceMessage("a", false)), mq.Confirmed)
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		d.checkOutcome(d.release(1), mq.Confirmed)
+		if took := time.Since(began); took >= 5*time.Millisecond {
+			t.Errorf("the release took %v of simulated time", took)
+		}
+	})
+}
+
 func TestMQTTFormerOwnerIsFenced(t *testing.T) {
 	for name, act := range map[string]func(*device) bool{
 		"store":   func(d *device) bool { return d.store(2, deviceMessage("late", false)) == mq.Confirmed },

@@ -3,6 +3,7 @@ package queues
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"warren/broker/brokertest"
 	"warren/mq"
@@ -49,4 +50,21 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPurgeOfEmptyQueueCommitsNothing(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
+		h := brokertest.NewCluster(t, 3, 1)
+		s := h.Nodes[1].Connect(t)
+		s.MustDeclare(t, brokertest.DurableQueue)
+		s.PublishNumbers(t, "q", 3)
+		s.MustChange(t, mq.QueuePurge{Name: "q"})
+		time.Sleep(time.Second)
+
+		before := h.Nodes[0].Shard(1).Applied()
+		s.MustChange(t, mq.QueuePurge{Name: "q"})
+		if entries := h.Nodes[0].Shard(1).Applied() - before; entries != 0 {
+			t.Errorf("the purge took %d entries", entries)
+		}
+	})
 }

@@ -265,6 +265,23 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	}
 }
 
+func TestStepOfMoveAwaitsOnlyCommits(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
+		h := brokertest.NewCluster(t, 2, 1)
+		s := h.Nodes[0].Connect(t)
+		s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
+		s.MustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
+		s.PublishBacklog(t, "from", 1)
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		got, err := h.Nodes[1].Relocate(t.Context(), h.Nodes[1].View().Queue("/", "from"), false, false, browse.Destination{Queue: "to"}, []mq.Seq{1})
+		if took := time.Since(began); err != nil || got.Moved != 1 || took >= 5*time.Millisecond {
+			t.Errorf("got %+v, %v after %v of simulated time", got, err, took)
+		}
+	})
+}
+
 // Overlong names are rejected before they reach the log, which all replicas would have to read.
 func TestMoveRejectsOverlongDestination(t *testing.T) {
 	h := brokertest.NewCluster(t, 2, 1)

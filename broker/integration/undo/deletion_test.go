@@ -308,3 +308,26 @@ func TestUndoOfAVHostCanExpireAfterOneDestinationIsDeleted(t *testing.T) {
 		wantNothingKept(t, h)
 	})
 }
+
+func TestUndoneQueuesShareEntries(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		const queues = 200
+		fillVHost(t, h)
+		s := h.Nodes[0].ConnectAs(t, "ann", "v")
+		for i := range queues {
+			s.MustDeclare(t, mq.QueueDeclare{Name: fmt.Sprint(i), Durable: true})
+			s.PublishNumbers(t, fmt.Sprint(i), 1)
+		}
+		h.Administer(meta.VHostDelete{Name: "v"})
+		time.Sleep(time.Second)
+
+		h.SetCommitDelay(1, time.Millisecond)
+		h.SetCommitDelay(2, time.Millisecond)
+		applied := func() uint64 { return h.Nodes[0].Shard(1).Applied() + h.Nodes[0].Shard(2).Applied() }
+		before := applied()
+		h.Nodes[1].MustUndo(t, h.Nodes[0].OnlyEntry(t, trash.DeletedVHost, queues+10), trash.UndoOptions{})
+		if entries := applied() - before; entries >= queues/2 {
+			t.Errorf("%d entries for %d queues", entries, queues)
+		}
+	})
+}
