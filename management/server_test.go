@@ -237,7 +237,7 @@ func newSource(n *managementtest.Node) Source {
 		Commands: *n.Commands(), Metadata: n, Logins: n, Backups: n, Metrics: n, ControlSecret: n.ControlSecret, LastBackup: &LastBackup{},
 		API: resource.Node{
 			Clients: n, Moves: n, Explainer: n, Status: n, History: n, Queues: n, Messages: n, Links: &n.Links, Streams: &n.Streams,
-			Environment: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
+			Environment: n.Environment, Labels: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
 		},
 	}
 }

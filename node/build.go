@@ -261,7 +261,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
-			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: n.recorder.Refusals, Flows: flows.List,
+			Explainer: explainer, Environment: n.Environment, Labels: n.labels, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: n.recorder.Refusals, Flows: flows.List,
 			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(), Trash: trash,
 			QueueChanger:   queues,
 			RefusedMessage: n.recorder.NoteRefusedMessage,

@@ -38,6 +38,8 @@ func (n *Node) Environment() []api.Setting {
 	return c.Environment()
 }
 
+func (n *Node) labels() []api.Setting { return n.liveCfg.Load().MaskedLabels() }
+
 // Restrictions returns the restrictions on this node's HTTP API.
 func (n *Node) Restrictions() api.Restrictions { return n.liveCfg.Load().Restrictions }
 

@@ -105,6 +105,21 @@ func (t Trend) Increase() int64 {
 	return n
 }
 
+// Add returns the sum of two trends. It may change t.Past.
+func (t Trend) Add(other Trend) Trend {
+	if len(other.Past) > len(t.Past) {
+		t.Past, other.Past = slices.Clone(other.Past), t.Past
+	}
+	for i, v := range other.Past {
+		t.Past[i] += v
+	}
+
+	return Trend{
+		Now: t.Now + other.Now, Rate: t.Rate + other.Rate, Past: t.Past, Late: t.Late + other.Late,
+		State: cmp.Or(t.State, other.State), Removals: newerRemovals(t.Removals, other.Removals), Doubt: t.Doubt.add(other.Doubt),
+	}
+}
+
 // Trends maps RabbitMQ's names of statistics to their values. It is nil if nothing is known.
 type Trends map[string]Trend
 
@@ -120,16 +135,7 @@ func (t Trends) Add(other Trends) Trends {
 		if fromLeader {
 			a.Doubt.Now, a.Doubt.Queues = 0, 0
 		}
-		if len(b.Past) > len(a.Past) {
-			a.Past, b.Past = slices.Clone(b.Past), a.Past
-		}
-		for i, v := range b.Past {
-			a.Past[i] += v
-		}
-		t[name] = Trend{
-			Now: a.Now + b.Now, Rate: a.Rate + b.Rate, Past: a.Past, Late: a.Late + b.Late,
-			State: cmp.Or(a.State, b.State), Removals: newerRemovals(a.Removals, b.Removals), Doubt: a.Doubt.add(b.Doubt),
-		}
+		t[name] = a.Add(b)
 	}
 	return t
 }
@@ -177,6 +183,8 @@ type Ranges struct {
 	Node    Range `json:"n"` // for all other statistics
 	// Idle also requests samples for the time in which an object did not change or exist.
 	Idle bool `json:"i,omitempty"`
+	// LengthsOnly lets nodes omit all statistics of a queue but its lengths and the number of its consumers.
+	LengthsOnly bool `json:"o,omitempty"`
 	// At is when the request was made.
 	At time.Time `json:"-"`
 	// TimedOut, if set, collects the IDs of the nodes that did not respond in time. They are not asked again, so the

@@ -6,6 +6,7 @@
 package column
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -60,7 +61,7 @@ func (t Table[T]) PartialObject(v T, selected Selection) map[string]any {
 }
 
 func (t Table[T]) build(v T, selected Selection, own func(*Column[T]) func(T) any) map[string]any {
-	row := map[string]any{}
+	row := make(map[string]any, cmp.Or(2*len(selected), len(t.Columns))) // the callers add statistics
 	if t.HasFields {
 		row = Fields(v)
 	}

@@ -204,14 +204,22 @@ var definitionFields = []string{
 	"effective_policy_definition", "node", "leader", "members", "online", "user", "protocol", "client_properties", "former_declarations",
 }
 
+// lengthFields are the further ones for which api.Ranges.LengthsOnly is enough.
+var lengthFields = []string{
+	"messages", "messages_details", "messages_ready", "messages_ready_details", "messages_unacknowledged",
+	"messages_unacknowledged_details", "consumers", "state",
+}
+
 // needsStats reports whether a requested field may come from statistics, which are fetched from all nodes.
-func (q *request) needsStats() bool {
+func (q *request) needsStats() bool { return !q.selectsOnly(definitionFields) }
+
+func (q *request) selectsOnly(allowed []string) bool {
 	for field := range q.fields {
-		if !slices.Contains(definitionFields, field) {
-			return true
+		if !slices.Contains(allowed, field) {
+			return false
 		}
 	}
-	return q.fields == nil
+	return q.fields != nil
 }
 
 // fieldAtPath returns the value at a dotted path in an object, or nil.
@@ -352,6 +360,7 @@ func fetchTrends[T any](q *request, items []T, ref func(T) api.ObjectRef) ([]api
 		return make([]api.Trends, len(items)), r, err
 	}
 	r.Idle = max(len(items), q.listLength) <= idleSampledMax
+	r.LengthsOnly = q.selectsOnly(slices.Concat(definitionFields, lengthFields))
 	r.TimedOut = &q.timedOut
 	refs := make([]api.ObjectRef, len(items))
 	for i, v := range items {

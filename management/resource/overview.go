@@ -70,7 +70,7 @@ func showOverview(q *request) (any, error) {
 	if space := awaitSpace(); space != nil {
 		o["space"] = space
 	}
-	return objectResponse(q, q.trimOverview(addConfiguredLabels(o, q.node.Environment())))
+	return objectResponse(q, q.trimOverview(addConfiguredLabels(o, q.node.Labels())))
 }
 
 // askForSpace is like diagnosis.Doctor.AskForSpace, unless the request disables statistics.

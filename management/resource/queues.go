@@ -143,7 +143,8 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 	if withCounts {
 		shares = api.SharesOfStreams(q.ctx, q.node.Streams, queues)
 	}
-	names, alive := q.nodeNames(), q.aliveNodes()
+	names := q.nodeNames()
+	replicas := q.replicasByGroup(names)
 	out := make([]object, len(queues))
 	for i, x := range queues {
 		o := column.Queues.PartialObject(x, q.fields)
@@ -156,16 +157,7 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		if leader == "" {
 			o["state"] = "down"
 		}
-		if g := q.view.Group(x.Group); g != nil {
-			members, online := []string{}, []string{}
-			for _, id := range g.Replicas {
-				members = append(members, names[id])
-				if alive[id] {
-					online = append(online, names[id])
-				}
-			}
-			o["members"], o["online"] = members, online
-		}
+		maps.Copy(o, replicas[x.Group])
 		addSelectedTrends(o, trends[i], &ranges, q.fields)
 		addPersistentCounts(o, x)
 		if withStats {
@@ -188,6 +180,26 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		}
 	}
 	return out, nil
+}
+
+// replicasByGroup returns the fields that name the nodes of each group, if they are selected.
+func (q *request) replicasByGroup(names map[mq.NodeID]string) map[mq.GroupID]object {
+	if !q.fields.Has("members") && !q.fields.Has("online") {
+		return nil
+	}
+
+	all, alive := map[mq.GroupID]object{}, q.aliveNodes()
+	for _, g := range q.view.Unfiltered().Groups() {
+		members, online := []string{}, []string{}
+		for _, id := range g.Replicas {
+			members = append(members, names[id])
+			if alive[id] {
+				online = append(online, names[id])
+			}
+		}
+		all[g.ID] = object{"members": members, "online": online}
+	}
+	return all
 }
 
 // addRemovals adds a queue's removal counters, if its leader has reported them.

@@ -44,7 +44,7 @@ type fakeNode interface {
 func servicesOf(n fakeNode) Node {
 	return Node{
 		Metadata: n, Clients: n, Moves: n, Explainer: n, Status: n, History: n, Queues: n, Messages: n, Doctor: n.Doctor(), Timeline: n.Timeline(),
-		Environment: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
+		Environment: n.Environment, Labels: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
 		Links: n.Commands().Links, Streams: n.Commands().Streams, MQTT: n.Commands().MQTT, Trash: n.Commands().Trash,
 		Tails: echoTails{}, Flows: func(context.Context, string) ([]flowmap.Client, bool) { return nil, true },
 	}

@@ -36,8 +36,10 @@ type Node struct {
 	Flows        flowmap.Clients
 	QueueChanger command.QueueChanger
 	Backstop     *budget.Backstop // may be nil
-	// Environment returns the effective configuration, and Restrictions the part that limits access over HTTP.
+	// Environment returns the effective configuration. Labels returns its tags and product fields, and Restrictions the
+	// part that limits access over HTTP.
 	Environment  func() []api.Setting
+	Labels       func() []api.Setting
 	Restrictions func() api.Restrictions
 	// Note adds an event to the audit trail. Refusals returns the denied logins and operations of all nodes
 	// that respond, the latest first.

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"iter"
 	"slices"
 
 	"warren/management/api"
@@ -52,19 +53,36 @@ func addPartialTotals(o object, t api.Trends) {
 	}
 }
 
-// withSums adds the statistics that are sums of others.
-func withSums(t api.Trends) api.Trends {
-	trends := api.Trends{}
-	for name, v := range t {
-		trends[name] = v
-		switch name {
-		case "messages_ready", "messages_unacknowledged":
-			trends = trends.Add(api.Trends{"messages": v})
-		case "deliver", "deliver_no_ack", "get", "get_no_ack":
-			trends = trends.Add(api.Trends{"deliver_get": v})
+// sums lists the statistics that are sums of others.
+var sums = map[string][]string{
+	"messages":    {"messages_ready", "messages_unacknowledged"},
+	"deliver_get": {"deliver", "deliver_no_ack", "get", "get_no_ack"},
+}
+
+// withSums yields the statistics, and the sums of which they have a term.
+func withSums(t api.Trends) iter.Seq2[string, api.Trend] {
+	return func(yield func(string, api.Trend) bool) {
+		for name, v := range t {
+			if !yield(name, v) {
+				return
+			}
+		}
+
+		for name, terms := range sums {
+			if sum, hasTerm := sumOf(t, terms); hasTerm && !yield(name, sum) {
+				return
+			}
 		}
 	}
-	return trends
+}
+
+func sumOf(t api.Trends, terms []string) (sum api.Trend, hasTerm bool) {
+	for _, term := range terms {
+		if v, isKnown := t[term]; isKnown {
+			sum, hasTerm = sum.Add(v), true
+		}
+	}
+	return sum, hasTerm
 }
 
 // detailsObject returns the rate of a statistic, and its samples if they are requested, the latest first. Unknown

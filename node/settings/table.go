@@ -119,6 +119,14 @@ var urlKey = regexp.MustCompile(`(_path|_uri|_url|_endpoint|issuer|proxy)$`)
 // Environment returns the settings with their secrets masked.
 func (c *Config) Environment() []api.Setting { return c.formatSettings(maskLine) }
 
+// MaskedLabels returns the Labels as Environment has them.
+func (c *Config) MaskedLabels() (labels []api.Setting) {
+	for _, s := range c.Labels {
+		labels = append(labels, api.Setting{Key: s.Key, Value: maskLine(line{Setting: s})})
+	}
+	return labels
+}
+
 // Unmasked returns the settings with their secrets, for comparisons.
 func (c *Config) Unmasked() []api.Setting {
 	return c.formatSettings(func(l line) string { return l.Value })

@@ -11,11 +11,17 @@ import (
 // merge sums the nodes' samples for the i-th object of a request. In each api.Trend it sets Doubt, which
 // records the values that are incomplete (gaps) and why.
 func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
-	sum, parts := api.Trends{}, make([]api.Trends, len(c.samples))
+	parts, size := make([]api.Trends, len(c.samples)), 0
 	for j, s := range c.samples {
 		parts[j] = s.Trends[i]
-		sum.Add(parts[j])
+		size = max(size, len(parts[j]))
 	}
+
+	sum := make(api.Trends, size)
+	for _, part := range parts {
+		sum.Add(part)
+	}
+
 	switch ref.Kind { // the other kinds exist on one node
 	case api.ObjectCluster, api.ObjectVHost, api.ObjectExchange:
 		for name, t := range sum {

@@ -115,19 +115,26 @@ func (s *Sampler) pruneLengths(v *meta.View) {
 func (s *Sampler) queueTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) (all api.Trends) {
 	if stats != nil {
 		all = s.leaderTrends(q, stats, r)
-		s.addQueueState(all, stats)
+		s.addQueueState(all, stats, r)
 	} else {
 		all = s.formerLeaderTrends(q, r)
 	}
-	if q.IsStream() {
+	if q.IsStream() && !r.LengthsOnly {
 		before, now := s.src.Broker.Streams.Reads(q.ID)
 		all = all.Add(s.streamReadTrends(q.ID, &before, &now, r))
 	}
 	return all
 }
 
-func (s *Sampler) addQueueState(all api.Trends, q *shard.QueueStats) {
-	if q.IsLeader { // the presence of these gauges also tells the merging node that the leader has responded
+func (s *Sampler) addQueueState(all api.Trends, q *shard.QueueStats, r *api.Ranges) {
+	if q.IsLeader { // its presence also tells the merging node that the leader has responded
+		all["consumers"] = api.Trend{Now: int64(q.Consumers)}
+	}
+	if r.LengthsOnly {
+		return
+	}
+
+	if q.IsLeader {
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
 		}
@@ -143,15 +150,20 @@ func (s *Sampler) addQueueState(all api.Trends, q *shard.QueueStats) {
 
 // leaderTrends returns a queue's current values, and its samples from the ticks at which the node led it.
 func (s *Sampler) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) api.Trends {
+	names := queueNames
+	if r.LengthsOnly {
+		names = queueNames[:2]
+	}
+
 	k, from, idleRow := queueKey(q.ID), s.arrivalTick(q), queueRowBefore(stats)
 	if _, isLocal := q.Group.Local(); isLocal {
 		from = max(from, (stats.Since.Unix()+tickSeconds-1)/tickSeconds)
-		return s.buildTrends(s.finderFor(k, from, idleRow, r.Idle && stats.IsLeader), queueNames, queueRow(stats), r)
+		return s.buildTrends(s.finderFor(k, from, idleRow, r.Idle && stats.IsLeader), names, queueRow(stats), r)
 	}
 	s.mu.Lock()
 	s.withLength(q.ID, idleRow)
 	s.mu.Unlock()
-	all := s.buildTrends(s.finderFor(k, from, idleRow, r.Idle), queueNames, queueRow(stats), r)
+	all := s.buildTrends(s.finderFor(k, from, idleRow, r.Idle), names, queueRow(stats), r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until, step, _ := ticksOf(r, r.Lengths)

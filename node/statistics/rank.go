@@ -81,12 +81,12 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 	if strings.HasSuffix(column, ".rate") {
 		s.mu.Lock()
 		s.objects.each(byte(api.ObjectQueue), func(k key, x *series) {
-			if r := latestRate(x, s.tick, indexes...); r != 0 {
+			if r := latestRates(x, s.tick).sum(indexes...); r != 0 {
 				all = append(all, Ranked{mq.QueueID(k.ID), int64(r * 1000)})
 			}
 		})
 		s.objects.each(byte(objectStreamReads), func(k key, x *series) {
-			if r := latestRate(x, s.tick, readIndexes...); r != 0 {
+			if r := latestRates(x, s.tick).sum(readIndexes...); r != 0 {
 				all = append(all, Ranked{mq.QueueID(k.ID), int64(r * 1000)})
 			}
 		})

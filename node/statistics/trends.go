@@ -118,12 +118,9 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 func (s *Sampler) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := api.Trends{}
+	all, rates := make(api.Trends, len(names)), latestRates(find(s.tick-1, 1), s.tick)
 	for i, name := range names {
-		trend := api.Trend{Now: row[i]}
-		if x := find(s.tick-1, 1); x != nil {
-			trend.Rate = latestRate(x, s.tick, i)
-		}
+		trend := api.Trend{Now: row[i], Rate: rates.sum(i)}
 		if want := r.Of(name); want.Step > 0 {
 			until, step, n := ticksOf(r, want)
 			if x := find(until-int64(n)*step, step); x != nil {
@@ -172,12 +169,37 @@ func (s *Sampler) totalSeries(tick, _ int64) *series {
 	return best
 }
 
-// latestRate returns the per-second change of the sum of the given metrics over the last tick.
-func latestRate(x *series, tick int64, indexes ...int) (sum float64) {
-	for _, i := range indexes {
-		if p := metricSamples(x, i, tick, 1, 2, false); len(p) == 2 {
-			sum += float64(p[0]-p[1]) / tickSeconds
+// rates has the change per second of each metric of a row. It is nil if they are unknown.
+type rates []float64
+
+// latestRates returns those of the last tick. x may be nil.
+func latestRates(x *series, tick int64) (all rates) {
+	if x == nil {
+		return nil
+	}
+
+	var latest []int64
+	x.eachRow(tick, 1, 2, func(row []int64) {
+		if latest == nil {
+			latest = slices.Clone(row)
+			return
 		}
+
+		all = make(rates, len(row))
+		for i, before := range row {
+			all[i] = float64(latest[i]-before) / tickSeconds
+		}
+	})
+	return all
+}
+
+func (r rates) sum(indexes ...int) (sum float64) {
+	if r == nil {
+		return 0
+	}
+
+	for _, i := range indexes {
+		sum += r[i]
 	}
 	return sum
 }
