@@ -26,7 +26,7 @@ func (q *request) checkBoolParams(names ...string) error {
 	return nil
 }
 
-// BodyOptions decode like encoding/json with UseNumber and DisallowUnknownFields. A Boolean can also be a text.
+// BodyOptions decode like encoding/json with UseNumber and DisallowUnknownFields. A Boolean can also be a text, 0 or 1.
 var BodyOptions = jsonv2.JoinOptions(
 	json.DefaultOptionsV1(),
 	jsonv2.RejectUnknownMembers(true),
@@ -34,15 +34,23 @@ var BodyOptions = jsonv2.JoinOptions(
 )
 
 func decodeBool(d *jsontext.Decoder, on *bool) error {
-	if d.PeekKind() != '"' {
+	if d.PeekKind() == 'n' {
 		return errors.ErrUnsupported
 	}
 
-	token, err := d.ReadToken()
-	if err == nil {
-		*on, err = typed.Bool(token.String())
+	value, err := d.ReadValue()
+	if err != nil {
+		return err
 	}
-	return err
+
+	text := []byte(value)
+	if value.Kind() == '"' {
+		text, _ = jsontext.AppendUnquote(nil, value) // invalid UTF-8 is no Boolean either
+	}
+	if *on, err = typed.Bool(string(text)); err != nil {
+		return badRequest("'%s' must be true or false, not %s", d.StackPointer().LastToken(), value)
+	}
+	return nil
 }
 
 func decodeNumber(d *jsontext.Decoder, v *any) error {

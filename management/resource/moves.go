@@ -56,6 +56,9 @@ func (q *request) decodeBody(dst any) error {
 	}
 	d := jsontext.NewDecoder(bytes.NewReader(text), BodyOptions)
 	if err := jsonv2.UnmarshalDecode(d, dst, BodyOptions); err != nil {
+		if worded, ok := errors.AsType[*httpError](err); ok {
+			return worded
+		}
 		return &httpError{400, "not_json", err.Error()}
 	}
 	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
