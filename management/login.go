@@ -263,16 +263,13 @@ func failureReason(err error) string {
 	return err.Error()
 }
 
-// pageHeader marks the requests of the web UI. Its value is the scheme of the web UI's URL.
-const pageHeader = "Warren-Page"
-
 // challenge names RabbitMQ's realm. Monitoring tools store their password under it, and send it for no other.
 const challenge = `Basic realm="RabbitMQ Management"`
 
 // writeUnauthorized responds with 401. It omits WWW-Authenticate for the web UI, because the browser would
 // open a dialog on top of the login form.
 func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
-	if r.Header.Get(pageHeader) == "" {
+	if r.Header.Get(api.PageHeader) == "" {
 		w.Header().Set("WWW-Authenticate", challenge)
 	}
 	writeError(w, http.StatusUnauthorized, "not_authorized", reason)

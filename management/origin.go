@@ -47,9 +47,9 @@ func isCrossOrigin(r *http.Request) bool {
 		return site != "same-origin" && site != "none"
 	}
 	// Browsers send Sec-Fetch-Site only over HTTPS and to localhost, so fall back to comparing Origin with
-	// Host. They can also differ because a proxy has rewritten Host. A request with pageHeader is same-origin
+	// Host. They can also differ because a proxy has rewritten Host. A request with api.PageHeader is same-origin
 	// in any case, because no preflight response allows that header.
-	return hasOtherOrigin(r) && r.Header.Get(pageHeader) == ""
+	return hasOtherOrigin(r) && r.Header.Get(api.PageHeader) == ""
 }
 
 // hasOtherOrigin reports whether r names an origin that is not its Host.
@@ -92,7 +92,7 @@ func allowOrigin(w http.ResponseWriter, r *http.Request, credentials bool, port 
 	}
 	header.Set("Access-Control-Max-Age", strconv.Itoa(seconds))
 	requested := api.ParseList(r.Header.Get("Access-Control-Request-Headers"))
-	if requested = slices.DeleteFunc(requested, func(name string) bool { return name == "*" || strings.EqualFold(name, pageHeader) }); len(requested) > 0 {
+	if requested = slices.DeleteFunc(requested, func(name string) bool { return name == "*" || strings.EqualFold(name, api.PageHeader) }); len(requested) > 0 {
 		header.Set("Access-Control-Allow-Headers", strings.Join(requested, ","))
 	}
 	return &headerEditor{w, func(int) { header.Set("Access-Control-Allow-Methods", header.Get("Allow")) }}

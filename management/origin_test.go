@@ -76,7 +76,7 @@ func TestLoginBehindHostRewritingProxy(t *testing.T) {
 	}{{"http:", "", 200}, {"", "", 403}, {"http:", "same-site", 403}} {
 		var log strings.Builder
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "http://127.0.0.1:15672"+sessionPath, strings.NewReader(guestLogin))
-		r.RemoteAddr, r.Header = localAddr, http.Header{"Origin": {"http://mq.example.com"}, pageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
+		r.RemoteAddr, r.Header = localAddr, http.Header{"Origin": {"http://mq.example.com"}, api.PageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
 		w := httptest.NewRecorder()
 		n := managementtest.SampleNode()
 		n.LoopbackUserNames = []string{"guest"}

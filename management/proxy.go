@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"warren/management/api"
 )
 
 // publicPortKey marks the context of a request to the port that a proxy publishes.
@@ -51,6 +53,6 @@ func usesHTTPS(r *http.Request) bool {
 		first, _, _ := strings.Cut(r.Header.Get(name), ",")
 		return strings.ToLower(strings.TrimSpace(first))
 	}
-	return r.TLS != nil || firstHop(pageHeader) == "https:" || strings.HasPrefix(firstHop("Origin"), "https://") ||
+	return r.TLS != nil || firstHop(api.PageHeader) == "https:" || strings.HasPrefix(firstHop("Origin"), "https://") ||
 		firstHop("X-Forwarded-Proto") == "https" || strings.Contains(strings.ReplaceAll(firstHop("Forwarded"), `"`, ""), "proto=https")
 }

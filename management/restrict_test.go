@@ -88,8 +88,8 @@ func TestStatusRejectsProxiedRequests(t *testing.T) {
 func TestSecureCookieOverHTTPS(t *testing.T) {
 	for header, want := range map[[2]string]bool{
 		{"X-Forwarded-Proto", "HTTPS, http"}: true, {"Forwarded", `for=192.0.2.1;Proto="https"`}: true,
-		{"Origin", "https://example.com"}: true, {pageHeader, "https:"}: true,
-		{"X-Forwarded-Proto", "http, https"}: false, {"Origin", "http://example.com"}: false, {pageHeader, "http:"}: false,
+		{"Origin", "https://example.com"}: true, {api.PageHeader, "https:"}: true,
+		{"X-Forwarded-Proto", "http, https"}: false, {"Origin", "http://example.com"}: false, {api.PageHeader, "http:"}: false,
 	} {
 		cookies := newBrowser(t).request("POST", sessionPath, `{"username":"guest","password":"guest"}`, header[:]...).Result().Cookies()
 		if len(cookies) != 1 || cookies[0].Secure != want {

@@ -10,6 +10,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/simtime"
+	"warren/management/api"
 	"warren/management/definitions"
 	"warren/management/managementtest"
 	"warren/mq"
@@ -153,7 +154,7 @@ func TestWebUIGetsNoBasicChallenge(t *testing.T) {
 	for _, tt := range []struct {
 		method, path, body string
 	}{{"GET", "/api/whoami", ""}, {"POST", sessionPath, `{"username":"guest","password":"wrong"}`}} {
-		if w := b.request(tt.method, tt.path, tt.body, pageHeader, "1"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" {
+		if w := b.request(tt.method, tt.path, tt.body, api.PageHeader, "1"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" {
 			t.Errorf("%s: %d with the challenge %q, want 401 without one", tt.path, w.Code, w.Header().Get("WWW-Authenticate"))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/management/api"
 	"warren/management/role"
 )
 
@@ -37,7 +38,7 @@ type pendingSignIn struct {
 func (pending *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
 	scheme, _, _ := strings.Cut(pending.Back, "//")
 	r = r.Clone(r.Context())
-	r.Header.Set(pageHeader, scheme)
+	r.Header.Set(api.PageHeader, scheme)
 	if redirectURI, err := url.Parse(pending.Back); err == nil {
 		r = withBase(r, strings.TrimSuffix(redirectURI.EscapedPath(), signInCallbackPath)+"/")
 	}

@@ -52,3 +52,6 @@ func (p *HTTPPort) Pause() time.Duration {
 	}
 	return min(p.IdleTimeout, p.InactivityTimeout)
 }
+
+// PageHeader marks the requests of the web UI. Its value is the scheme of the web UI's URL.
+const PageHeader = "Warren-Page"

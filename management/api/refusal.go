@@ -9,7 +9,7 @@ type Refusal struct {
 	User    string `json:"user"`
 	Address string `json:"address"`
 	Via     string `json:"via"`    // amqp, amqp10, mqtt, stomp, stream, http or ctl
-	Action  string `json:"action"` // login, request, or a method such as queue.declare
+	Action  string `json:"action"` // login, request, view, or a method such as queue.declare
 	VHost   string `json:"vhost"`
 	Name    string `json:"name"` // the queue, exchange or request
 	Reason  string `json:"reason"`

@@ -35,6 +35,9 @@ const (
 	findingsPerClientMax = 3
 )
 
+// ViewAction is the action of a read by the web UI, which repeats it for as long as somebody looks at the page.
+const ViewAction = "view"
+
 // ClientError is a series of errors that have one user, object and cause.
 type ClientError struct {
 	Reason, Action            string
@@ -117,6 +120,8 @@ func (e *ClientError) persists() bool {
 // isQuestion reports whether healthy applications provoke the error, because it answers a question.
 func (e *ClientError) isQuestion() bool {
 	switch {
+	case e.Action == ViewAction: // May I see this?
+		return true
 	case e.Reason == ResourceLocked: // Am I the leader?
 		return true
 	case e.Reason == AccessRefused: // The same, with an exclusive consumer. A missing permission has an object.

@@ -23,6 +23,7 @@ import (
 	"warren/management/command"
 	"warren/management/definitions"
 	"warren/management/role"
+	"warren/management/timeline"
 	"warren/mq"
 )
 
@@ -212,6 +213,10 @@ func (h *handler) audit(r *http.Request, rt *route, author mq.Author, isPermanen
 		return
 	case isPermanent:
 		e.Detail = meta.MarkPermanent("")
+	}
+
+	if isRead(r) && r.Header.Get(api.PageHeader) != "" {
+		e.Detail = timeline.ViewDetail
 	}
 	h.node.Note(e)
 }

@@ -50,6 +50,9 @@ func (f *Facts) host() string {
 	return host
 }
 
+// ViewDetail is the mq.Event.Detail of a refused read by the web UI. The history gives it the action diagnosis.ViewAction.
+const ViewDetail = "view in the web UI"
+
 // IsOfStranger reports whether e is the error of a client that has not logged in, and has named no internal user.
 func (e *Event) IsOfStranger() bool { return e.Kind == ClientError && e.User == "" }
 

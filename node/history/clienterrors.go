@@ -141,6 +141,9 @@ func (r *Recorder) eventOfError(a mq.Event) *timeline.Event {
 	e.User, e.Address, e.Via, e.Action, e.Detail = a.By.User, a.By.Address, a.By.Via, a.Action, a.Reason
 
 	e.ObjectType, e.Object = objectOfError(&a)
+	if a.Detail == timeline.ViewDetail {
+		e.Action = diagnosis.ViewAction
+	}
 
 	hasNotLoggedIn := e.Reason == diagnosis.LoginRefused || e.User == ""
 	if hasNotLoggedIn {

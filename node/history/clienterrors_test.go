@@ -59,6 +59,24 @@ func TestRefusalsAreSummedUpNewestFirst(t *testing.T) {
 	})
 }
 
+func TestRefusedViewsAreNoWarning(t *testing.T) {
+	for detail, want := range map[string]diagnosis.Level{"": diagnosis.Warning, timeline.ViewDetail: diagnosis.Notice} {
+		simtime.Test(t, func(t *testing.T) {
+			r := openRecorder(t.TempDir(), 1<<30)
+			for range 10 {
+				r.NoteAudit(mq.Event{Action: timeline.Request, By: mq.Author{User: "mg", Via: "http"}, Object: "orders", Detail: detail, Result: mq.EventRefused})
+				r.flush(t.Context())
+				time.Sleep(5 * time.Second)
+			}
+
+			errs := slices.DeleteFunc(r.Events(0), func(e *timeline.Event) bool { return !e.IsRefusal })
+			if len(errs) != 1 || errs[0].Level != want {
+				t.Errorf("detail %q: refusals = %+v, want one with the level %v", detail, errs, want)
+			}
+		})
+	}
+}
+
 func TestFloodOfErrorsIsBoundedAndDisplacesOnlyItself(t *testing.T) {
 	long := strings.Repeat("x", 200)
 	for name, flood := range map[string]func(r *Recorder, name string, i int){
