@@ -43,7 +43,7 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 		"MigrationStatus": api.MigrationStatus{}, "MigrationQueue": api.MigrationQueue{}, "MigrationResult": api.MigrationResult{},
 		"MQTTSessionPage": api.MQTTSessionPage{}, "MQTTSession": api.MQTTSession{}, "RetainedPage": api.RetainedPage{}, "RetainedMessage": api.RetainedMessage{},
 		"StreamPage": api.StreamPage{}, "StreamMessage": api.StreamMessage{},
-		"TrashList": api.TrashList{}, "TrashEntry": api.TrashEntry{}, "TrashedQueue": api.TrashedQueue{}, "TrashRetention": retentionBody{},
+		"VHostContents": vhostContents{}, "TrashList": api.TrashList{}, "TrashEntry": api.TrashEntry{}, "TrashedQueue": api.TrashedQueue{}, "TrashRetention": retentionBody{},
 		"UndoRequest": api.UndoOptions{}, "Undo": api.Undo{}, "Recreated": api.Recreated{}, "ReplayRequest": replayBody{}, "Replay": api.Replay{},
 		"QueueChangeRequest": changeBody{}, "QueueChange": api.QueueChange{}, "Difference": api.Difference{}, "FormerDeclaration": api.FormerDeclaration{},
 		"PolicyChange": command.PolicyChange{}, "ArgumentChange": command.ArgumentChange{},

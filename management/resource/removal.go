@@ -24,6 +24,7 @@ var boundedRoutes = []string{
 	"DELETE /api/operator-policies/{vhost}/{name}",
 	"POST /api/definitions",
 	"POST /api/definitions/{vhost}",
+	"DELETE /api/vhosts/{vhost}",
 	"DELETE /api/queues/{vhost}/{queue}",
 	"DELETE /api/queues/{vhost}/{queue}/contents",
 	"POST /api/warren/queues/{vhost}/{queue}/change",

@@ -15,6 +15,7 @@ func vhostRoutes() []route {
 		{"GET /api/vhosts/{vhost}", operators, withLoaded((*request).vhostFromPath, showVHost)},
 		{"PUT /api/vhosts/{vhost}", administrator, withLoaded((*request).parseBody, putVHost)},
 		{"DELETE /api/vhosts/{vhost}", administrator, withLoaded((*request).vhostFromPath, deleteVHost)},
+		{"GET /api/warren/vhosts/{vhost}/contents", administrator, withLoaded((*request).vhostFromPath, showVHostContents)},
 		{"GET /api/vhosts/{vhost}/permissions", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := q.vhostFromPath(); err != nil {
 				return nil, err
@@ -115,6 +116,10 @@ func deleteVHost(q *request, h *meta.VHost) (any, error) {
 	if h.Protected() {
 		return nil, preconditionFailed("Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion")
 	}
+	if err := q.checkVHostBound(h); err != nil {
+		return nil, err
+	}
+
 	defer q.nameTrashOf(meta.TrashedVHost, h.Name, h.Name)
 	return q.commitRemoval(meta.VHostDelete{Name: h.Name})
 }

@@ -98,7 +98,8 @@ func TestMaxRemovedBindsCommandsAndRoutes(t *testing.T) {
 		guest.Want(t, 409, "POST", "/api/warren/queues/%2F/q/moves?max_removed=9", `{"delete":true,"search":"q"}`)
 		guest.Want(t, 409, "DELETE", "/api/queues/%2F/q/contents?max_removed=9", nil)
 		guest.Want(t, 409, "DELETE", "/api/queues/%2F/q?max_removed=9", nil)
-		guest.Want(t, 400, "DELETE", "/api/vhosts/%2F?max_removed=9", nil)
+		guest.Want(t, 409, "DELETE", "/api/vhosts/%2F?max_removed=9", nil)
+		guest.Want(t, 400, "DELETE", "/api/users/guest?max_removed=9", nil)
 
 		const scheduled = `{"routing_key":"q","properties":{"headers":{"x-opt-delivery-time":"2200-01-01T00:00Z"}},"payload":"","payload_encoding":"string"}`
 		guest.Want(t, 200, "POST", "/api/exchanges/%2F/amq.default/publish", scheduled)

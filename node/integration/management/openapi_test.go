@@ -53,6 +53,7 @@ func apiCalls() []apiCall {
 		{"POST " + queue + "/change", `{"set":{"x-max-length":500}}`, 200}, {"POST " + queue + "/change", `{"set":{"x-max-length":-1}}`, 400},
 		{"POST " + queue + "/finish-change", "", 204},
 		{"GET /api/warren/moves", "", 200}, {"GET /api/warren/moves/{id}", "", 200}, {"DELETE /api/warren/moves/{id}", "", 204},
+		{"GET /api/warren/vhosts/{vhost}/contents", "", 200},
 		{"GET /api/warren/trash", "vhost={vhost}&limit=5", 200}, {"GET /api/warren/trash", "limit=x", 400}, {"GET /api/warren/trash/{entry}", "", 200},
 		{"POST /api/warren/trash/{entry}/undo", `{"force":true,"dry_run":true}`, 200}, {"POST /api/warren/trash/{entry}/undo", `{"join_vhost":true}`, 400},
 		{"DELETE /api/warren/trash/{entry}", "", 204}, {"DELETE /api/warren/trash/{entry}", "", 404}, {"DELETE /api/warren/trash", "", 204},
