@@ -17,7 +17,6 @@ func (s shop) wantMessages(queue string, n int) {
 func TestPreviewsBind(t *testing.T) {
 	s := openShop(t)
 	s.pauseUpdates()
-	confirm := func() { s.clickSelector(".ask .buttons button:not([type]):enabled") }
 	s.put("queues/%2F/target", object{"durable": true})
 
 	for _, c := range []struct {
@@ -42,7 +41,7 @@ func TestPreviewsBind(t *testing.T) {
 			s.put("policies/%2F/strict", object{"pattern": "^exposed$", "definition": object{"max-length": 5}})
 			s.visit("#/policies?vhost=%2F")
 			s.clickInRow("lenient", "Delete")
-		}, "None of the present messages", "29 deleted at once", confirm, 5},
+		}, "None of the present messages", "29 deleted at once", s.answer, 5},
 		{"import", func() {
 			s.visit("#/definitions")
 			s.chooseFile(`{"policies": [{"name": "imported", "pattern": "^import$", "definition": {"max-length": 5}}]}`)
@@ -50,7 +49,7 @@ func TestPreviewsBind(t *testing.T) {
 		{"purge", func() {
 			s.visit("#/queues/%2F/purge")
 			s.click("Purge queue")
-		}, "4 ready messages will be", "34 ready messages will be", confirm, 0},
+		}, "4 ready messages will be", "34 ready messages will be", s.answer, 0},
 		{"move", func() {
 			s.visit("#/queues/%2F/move?from=1&open=move-all")
 			s.set("name", "target")
@@ -58,7 +57,7 @@ func TestPreviewsBind(t *testing.T) {
 		{"matches", func() {
 			s.visit("#/queues/%2F/matches?from=1&search=matches")
 			s.click("Delete all matches (4 or more)")
-		}, "4 messages would be deleted", "34 messages would be deleted", confirm, 0},
+		}, "4 messages would be deleted", "34 messages would be deleted", s.answer, 0},
 	} {
 		fillQueue(t, s.node, "/", c.queue, 4)
 		s.wantMessages(c.queue, 4)
@@ -78,16 +77,15 @@ func TestPreviewsBind(t *testing.T) {
 	}
 }
 
-func TestNothingIsSubmittedWhileLoading(t *testing.T) {
-	s := openShop(t)
-	s.pauseUpdates()
+func TestNothingIsSubmittedWhileLoading(t *testing.T) { asEveryRole(t, shop.checkLoading) }
 
+func (s shop) checkLoading(bool) {
 	s.everyView(func(address string) {
 		for i := range s.each("main .tools:not(form) input[type=search]", "''") {
 			release := s.holdRequests()
 			s.withElement(fmt.Sprintf("document.querySelectorAll('main input[type=search]')[%d]", i), "x.value = 'm'; x.dispatchEvent(new Event('input'))")
 			if enabled := s.each(".does button:enabled, form > .buttons button:not([type]):enabled", "x.innerText"); len(enabled) > 0 {
-				t.Errorf("%s offers %q while it searches", address, enabled)
+				s.t.Errorf("%s offers %q while it searches", address, enabled)
 			}
 			s.wantNoText("matches", "found in")
 			release()

@@ -47,6 +47,21 @@ func openShop(t *testing.T) shop {
 	return s
 }
 
+// asEveryRole runs a test in a shop of its own for an administrator, the vhost's administrator, and a user of one queue.
+func asEveryRole(t *testing.T, test func(s shop, isAdministrator bool)) {
+	t.Parallel()
+	for _, user := range []string{"guest", "ann", "nia"} {
+		t.Run(user, func(t *testing.T) {
+			s := openShop(t)
+			s.put("users/nia", object{"password": "nia", "tags": "management"})
+			s.put("permissions/shop/nia", object{"configure": "^orders$", "write": "^orders$", "read": "^orders$"})
+			s.loginAs(user)
+			s.pauseUpdates()
+			test(s, user == "guest")
+		})
+	}
+}
+
 func (s shop) put(path string, body object) {
 	s.t.Helper()
 	apiRequest(s.t, s.node, "PUT", path, body)

@@ -120,9 +120,10 @@ func (b *browser) formValues() string {
 	return strings.Join(b.strings("[..."+openForm+".querySelectorAll('input, select, textarea')].map((x) => x.name + '=' + (x.type === 'checkbox' ? x.checked : x.value))"), " ") + " "
 }
 
-func TestFormsStartFromThePresent(t *testing.T) {
-	s := openShop(t)
-	s.pauseUpdates()
+func TestFormsStartFromThePresent(t *testing.T) { asEveryRole(t, shop.checkForms) }
+
+func (s shop) checkForms(isAdministrator bool) {
+	t := s.t
 	cases, tested := editCases(), map[string]bool{}
 
 	s.everyForm(func(kind string, reopen func()) {
@@ -144,7 +145,7 @@ func TestFormsStartFromThePresent(t *testing.T) {
 	})
 
 	for kind := range cases {
-		if !tested[kind] {
+		if isAdministrator && !tested[kind] {
 			t.Errorf("no view has the form %q", kind)
 		}
 	}

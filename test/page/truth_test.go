@@ -19,11 +19,12 @@ import (
 // The shop has clients, consumers, queues and messages, which some users may not see.
 func TestViewsClaimOnlyWhatTheyKnow(t *testing.T) {
 	s := openShop(t)
+	apiRequest(t, s.node, "DELETE", fillQueue(t, s.node, "shop", "ann.old", 1), nil)
 	for _, user := range []string{"guest", "ann", "eve", "bob"} {
 		s.loginAs(user)
 		s.everyView(func(address string) {
 			s.wantNoText("No client is connected", "There are no open channels", "There are no consumers", "The queue is empty", "There are no queues",
-				"There are no policies", "There are no links", "All queues are empty", "undefined", "NaN", "[object")
+				"There are no policies", "There are no links", "All queues are empty", "The trash is empty", "undefined", "NaN", "[object")
 			if cut := s.each(".scroll, .panel-box, main", "x.scrollWidth > x.clientWidth + 1"); slices.Contains(cut, "true") {
 				t.Errorf("%s is cut off at 1280 px for %s", address, user)
 			}
@@ -45,6 +46,11 @@ func TestViewsClaimOnlyWhatTheyKnow(t *testing.T) {
 	s.wantNoText("No message has")
 	s.visit("#/find-message?id=m1")
 	s.waitForText("not searched, because you lack the read permission")
+
+	refusals := listRefusals(t, s.node, "eve")
+	if len(refusals) == 0 || slices.ContainsFunc(refusals, func(r object) bool { return r["action"] != "view" }) {
+		t.Errorf("refusals = %v, want only those of views", refusals)
+	}
 }
 
 func (s shop) publish(exchange, key, body string, properties object) {

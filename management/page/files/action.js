@@ -4,7 +4,8 @@
 
 import { h, visible } from './dom.js';
 import { loadPreview, outdatedNotice, showPreview } from './consent.js';
-import { isOutdated, why } from './refusal.js';
+import { markDrawn } from './orphans.js';
+import { isOutdated, isOvertaken, why } from './refusal.js';
 import { language, t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -42,6 +43,7 @@ function turn(c, key, state) {
 /** @param {Context} c @param {Deed} d @returns {Child} */
 export function action(c, d) {
 	const now = c.acts[d.key] ?? { stage: 'idle' };
+	markDrawn(now);
 	if (now.stage === 'ask') return question(c, d, now);
 	if (now.stage === 'done') return h('span.came.good', { key: `${d.key} done`, role: 'status' }, now.text);
 
@@ -98,10 +100,8 @@ async function run(c, d, consent) {
 		setTimeout(() => c.acts[d.key] === done && turn(c, d.key, null), shownMs);
 		if (location.hash === before) await c.reload(); // or it led to another view
 	} catch (e) {
-		if (!isOutdated(e)) return turn(c, d.key, { stage: 'failed', text: why(e) });
-
-		await c.reload();
-		turn(c, d.key, { stage: 'ask', isOutdated: true });
+		if (isOutdated(e) || isOvertaken(e)) await c.reload();
+		turn(c, d.key, isOutdated(e) ? { stage: 'ask', isOutdated: true } : { stage: 'failed', text: why(e) });
 	}
 }
 

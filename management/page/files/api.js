@@ -71,12 +71,21 @@ const pending = new Map();
  */
 export const ask = async (method, path, body, headers) => (await askWithHeaders(method, path, body, headers)).value;
 
+/** The paths of the definitions whose deletion can name a version. */
+const versioned = /^((users|vhosts)\/[^/]*$|((topic-)?permissions|(operator-)?policies|(global-)?parameters|(user|vhost)-limits|shovels)\/)/;
+
+/** A request that names no version can neither replace a definition nor delete one; see unchanged.js. @param {string} method @param {string} path */
+function defaultCondition(method, path) {
+	if (method === 'PUT' && !path.startsWith('warren/')) return { 'If-None-Match': '*' };
+	if (method === 'DELETE' && versioned.test(path)) return ifMatch(null);
+	return null;
+}
+
 /** Like ask, with the headers of the response. @param {string} method @param {string} path @param {any} [body] @param {Record<string, string>} [headers] */
 export async function askWithHeaders(method, path, body, headers) {
-	// The PUT of RabbitMQ's API replaces. Here it only adds, unless it names the version that it replaces.
-	const adds = method === 'PUT' && !path.startsWith('warren/') && !headers?.['If-Match'];
+	const condition = !headers?.['If-Match'] && defaultCondition(method, path);
 	try {
-		return await exchange(method, path, body, adds ? { ...headers, 'If-None-Match': '*' } : headers);
+		return await exchange(method, path, body, condition ? { ...headers, ...condition } : headers);
 	} catch (e) {
 		if (e instanceof Refusal) Object.assign(e, { path, isUnsure: method !== 'GET' && [0, 503].includes(e.status) });
 		throw e;

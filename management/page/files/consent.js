@@ -53,8 +53,8 @@ export function outdatedNotice(c, consent) {
 	);
 }
 
-/** Closes the open questions, and lets the open forms take their scope anew. The user has selected other objects. @param {Context} c */
+/** Closes the open questions and errors, and lets the open forms take their scope anew. The user has selected other objects. @param {Context} c */
 export function withdrawQuestions(c) {
-	for (const [key, act] of Object.entries(c.acts)) if (act.stage === 'ask') delete c.acts[key];
+	for (const [key, act] of Object.entries(c.acts)) if (['ask', 'failed'].includes(act.stage)) delete c.acts[key];
 	for (const state of Object.values(c.forms)) delete state.scope;
 }

@@ -55,8 +55,10 @@ export function field(x, given, put, first) {
 	/** @type {Child} */
 	let input = h('input', { ...typed, type: x.kind ?? 'text' });
 	if (x.kind === 'long') input = h('textarea', { ...typed, rows: 6, spellcheck: 'false' });
-	if (x.kind === 'file')
-		input = h('input', { ...common, type: 'file', onchange: (/** @type {any} */ e) => put(e.target.files[0]) });
+	if (x.kind === 'file') {
+		const choose = (/** @type {any} */ e) => put(e.target.files[0]);
+		input = h('input', { ...common, type: 'file', onchange: choose, oncancel: choose }); // choosing the same file again counts as cancelling
+	}
 	if (x.kind === 'choice') {
 		input = h(
 			'select',

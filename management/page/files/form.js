@@ -9,7 +9,8 @@ import { loadPreview, outdatedNotice, showPreview } from './consent.js';
 import { acknowledge, conflicts, edit, isReplaced, merge } from './draft.js';
 import { field } from './fields.js';
 import { stringify } from './json.js';
-import { isOutdated, why } from './refusal.js';
+import { markDrawn } from './orphans.js';
+import { isOutdated, isOvertaken, why } from './refusal.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -49,7 +50,7 @@ import { t } from './texts.js';
 
 /** @typedef {Present & {consent: Consent}} Submission */
 
-/** @typedef {import('./draft.js').Draft & {vhost?: string, scope?: Obj, consent?: Consent & {of: string}, isOutdated?: boolean, busy?: boolean, bad?: string, good?: string}} State */
+/** @typedef {import('./draft.js').Draft & {vhost?: string, hasObject?: boolean, scope?: Obj, consent?: Consent & {of: string}, isOutdated?: boolean, busy?: boolean, bad?: string, good?: string}} State */
 
 /** How long typing rests before a preview is requested. */
 const restMs = 300;
@@ -142,8 +143,9 @@ export function switchForm(c, next) {
 
 /** @param {Context} c @param {Form} f @returns {State} */
 function stateOf(c, f) {
-	if (!c.forms[f.key]?.edits) c.forms[f.key] = { edits: {}, base: {}, vhost: c.query.vhost };
+	if (!c.forms[f.key]?.edits) c.forms[f.key] = { edits: {}, base: {}, vhost: c.query.vhost, hasObject: Boolean(f.reread) };
 	const now = c.forms[f.key];
+	markDrawn(now);
 	if (!c.loading) now.scope ??= f.scope;
 
 	if (now.vhost !== c.query.vhost) {
@@ -158,6 +160,7 @@ function stateOf(c, f) {
 function put(c, f, now, x, value) {
 	edit(now, presentOf(f, now), x.name, value);
 	if (x.selects) acknowledge(now, presentOf(f, now));
+	if (x.kind === 'file') Object.assign(now, { bad: '', consent: undefined }); // its content may be new under the same name
 	now.good = '';
 	c.redraw();
 }
@@ -197,7 +200,7 @@ async function submit(c, f, now, shown) {
 		if (here().query.open === f.key) c.set({ open: null }, true);
 	} catch (error) {
 		Object.assign(now, isOutdated(error) ? { isOutdated: true } : { bad: why(error) });
-		if (f.reread || now.isOutdated) await c.reload();
+		if (f.reread || now.isOutdated || isOvertaken(error)) await c.reload();
 		if (now.isOutdated) delete now.scope;
 	}
 

@@ -11,6 +11,7 @@ import { logo } from './login.js';
 import { missing } from './missing.js';
 import { icon, navigation } from './navigation.js';
 import { why } from './refusal.js';
+import { withOrphans } from './orphans.js';
 import { search } from './search.js';
 import { standbyNotice } from './standby.js';
 import { language, speak, t } from './texts.js';
@@ -44,7 +45,7 @@ export function frame(open, page) {
 				? missing(c)
 				: [
 						Boolean(error) && failure(open),
-						data !== null && h('div.view', { key: c.state.place, 'data-place': c.state.place, 'aria-busy': c.loading && 'true' }, view.show(c, data)),
+						data !== null && h('div.view', { key: c.state.place, 'data-place': c.state.place, 'aria-busy': c.loading && 'true' }, withOrphans(c, () => view.show(c, data))),
 					],
 		),
 	];

@@ -3,11 +3,11 @@
 import { h } from './dom.js';
 import { ask, at, consult, get, maybe } from './api.js';
 import { action } from './action.js';
+import { here, link } from './address.js';
 import { originOf } from './deaths.js';
 import { dispose, keepingOfQueues, removal } from './disposal.js';
 import { exact, moment } from './format.js';
 import { form, opener } from './form.js';
-import { parseNumber } from './json.js';
 import { pick } from './selection.js';
 import { t } from './texts.js';
 
@@ -23,6 +23,7 @@ import { t } from './texts.js';
  * @property {Obj} request the fields of a move that select them
  * @property {string} [back] the confirmation of "Send back"; absent if there is no dead letter
  * @property {boolean} [deletable]
+ * @property {boolean} [skipsScheduled] scheduled messages are shown with it, but no move takes them
  * @property {boolean} [many] a deletion needs the name of the queue
  * @property {() => void} [then] runs when the move has begun
  */
@@ -67,13 +68,17 @@ function forecast(m) {
 	return [h('b', null, text), m.failed > 0 && h('span.warn', null, t('{n} would remain in the queue: {reason}', { ...v, n: exact(m.failed) }))];
 }
 
+/** @param {Obj} m */
+const isScheduled = (m) => m.state === 'scheduled';
+
 /** @param {Context} c @param {Obj} q @param {Obj} m @returns {Scope} */
 export function oneMessage(c, q, m) {
 	const origin = originOf(m, q.name);
 	return {
 		key: `message-${m.position}`,
 		which: t('this message'),
-		request: { messages: [m.position], queue_id: m.queue_id },
+		request: { messages: isScheduled(m) ? [] : [m.position], queue_id: m.queue_id },
+		skipsScheduled: isScheduled(m),
 		back: origin && t('1 message will return to {queue}.', origin),
 		deletable: true,
 		then: () => {
@@ -88,10 +93,11 @@ function scopeOf(c, q, list) {
 	const { filter, from, order } = list;
 	const search = filter.search || filter.header;
 	/** @type {Obj[]} */
-	const items = list.items.filter((/** @type {Obj} */ m) => !c.picked.size || c.picked.has(String(m.position)));
+	const chosen = list.items.filter((/** @type {Obj} */ m) => !c.picked.size || c.picked.has(String(m.position)));
+	const items = chosen.filter((m) => !isScheduled(m));
 	// A list that shows every message of the scope names their positions, so that exactly these are moved.
 	const listed = !from && list.next === null && order !== 'due';
-	const positions = c.picked.size ? [...c.picked].map(parseNumber) : listed ? items.map((m) => m.position) : undefined;
+	const positions = c.picked.size || listed ? items.map((m) => m.position) : undefined;
 	const count = positions?.length ?? (search ? undefined : q.messages);
 	const v = { n: count === undefined ? '' : exact(count), shown: items.length };
 	let which = count === undefined ? t('all messages') : t('{n|the only message|all {n} messages}', v);
@@ -105,6 +111,7 @@ function scopeOf(c, q, list) {
 			? t('This applies to {which}. Each dead letter will return to the queue that it came from.', { which })
 			: undefined,
 		deletable: Boolean(c.picked.size || search), // "Purge queue" deletes all
+		skipsScheduled: chosen.some(isScheduled),
 		many: !positions && q.messages > 1000,
 		then: () => c.picked.clear(),
 	};
@@ -118,8 +125,13 @@ const requestOf = (v) => ({
 	rate: v.rate || 0,
 });
 
+const scheduledNote = () =>
+	h('span.muted', null, t('Scheduled messages are left out.'), ' ', h('a', { href: link(here().path, { tab: 'scheduled' }) }, t('Send or cancel them')));
+
 /** The buttons for a scope, "Send back" first, and the form that one of them opens. @param {Context} c @param {Obj} q @param {Scope} s */
 export function actionsOn(c, q, s) {
+	if (s.request.messages?.length === 0) return { buttons: [null, s.skipsScheduled && scheduledNote()], forms: null };
+
 	const { which } = s;
 	const short = s.key.startsWith('message-');
 	/** @param {Obj} request @param {Send} send @param {Obj | null} [found] */
@@ -182,6 +194,7 @@ export function actionsOn(c, q, s) {
 				...(!s.request.messages && previewed({ delete: true })),
 				run: (send, found) => begin({ ...s.request, delete: true }, send, found),
 			}),
+		s.skipsScheduled && scheduledNote(),
 	];
 	return { buttons, forms: form(c, move) };
 }

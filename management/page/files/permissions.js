@@ -7,6 +7,7 @@ import { editButton, form, opener, usualVHost } from './form.js';
 import { commands, toThe } from './role.js';
 import { small } from './table.js';
 import { t } from './texts.js';
+import { deleteUnchanged } from './unchanged.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
@@ -88,7 +89,7 @@ function topicForm(c, side, all, edited) {
 /** @param {Context} c @param {Obj} p @param {string} path @param {string} loses */
 const buttons = (c, p, path, loses) =>
 	commands(c, p.user, p.vhost) &&
-	h('span.buttons', null, editButton(c, editKey(p)), action(c, { key: `revoke ${path}`, label: t('Revoke'), quiet: true, loses, run: () => ask('DELETE', path) }));
+	h('span.buttons', null, editButton(c, editKey(p)), action(c, { key: `revoke ${path}`, label: t('Revoke'), quiet: true, loses, run: () => deleteUnchanged(path, p) }));
 
 /** @param {Context} c @param {Side} side @param {Obj[]} all */
 export function permissions(c, side, all) {

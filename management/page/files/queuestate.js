@@ -63,7 +63,7 @@ const typed = (queues, n) => (n <= 1000 ? undefined : queues[0].name);
 const sumOfRare = (queues, field) => queues.reduce((n, q) => n + (q[field] ?? 0), 0);
 
 /** @param {number} n */
-const scheduledToo = (n) => n > 0 && ` ${t('{n} scheduled {n|message|messages} will be deleted too.', { n: exact(n) })}`;
+export const scheduledToo = (n) => n > 0 && ` ${t('{n} scheduled {n|message|messages} will be deleted too.', { n: exact(n) })}`;
 
 /** The confirmation of a purge. @param {Obj[]} queues */
 export function purgeWarning(queues) {

@@ -44,6 +44,9 @@ export function why(e) {
 /** Whether the node has refused a request because it would do more than its preview has shown. @param {unknown} e */
 export const isOutdated = (e) => e instanceof Refusal && e.status === 409;
 
+/** Whether the object of a request is gone, or is not as the view shows it. @param {unknown} e */
+export const isOvertaken = (e) => e instanceof Refusal && [404, 412].includes(e.status);
+
 /** Reads one part of a view. A refusal replaces only that part, and never passes for an empty list. @type {typeof get} */
 export const getOrRefusal = (path, query) =>
 	get(path, query).catch((e) => (e instanceof Refusal && e.status >= 400 && e.status < 500 ? { refused: why(e) } : Promise.reject(e)));

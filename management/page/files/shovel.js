@@ -3,6 +3,7 @@
 import { ask, at, maybe, readForChange } from './api.js';
 import { usualVHost, vhostField } from './form.js';
 import { t } from './texts.js';
+import { deleteUnchanged } from './unchanged.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
@@ -19,6 +20,9 @@ const pathOf = (x) => at`parameters/shovel/${x.vhost}/${x.name}`;
 
 /** @param {Obj} x */
 export const editKey = (x) => `edit ${pathOf(x)}`;
+
+/** @param {Obj} x a shovel's link @param {Obj[]} shovels the definitions that were loaded with it */
+export const deleteShovel = (x, shovels) => deleteUnchanged(pathOf(x), shovels.find((p) => pathOf(p) === pathOf(x)) ?? {});
 
 /** Reads the definitions of the shovels, for a user who may change some. @param {Context} c @returns {Promise<Obj[]>} */
 export const loadShovels = async (c) => (c.user.tags.some((tag) => /^(administrator|policymaker)/.test(tag)) && (await maybe('parameters/shovel'))) || [];

@@ -131,6 +131,8 @@ export default {
 	'Nothing was saved: somebody has changed this meanwhile ({what}). Save again to overwrite that.': '未保存：其间有人修改了此对象（{what}）。再次保存将覆盖该修改。',
 	'Nothing was saved: somebody has changed this meanwhile. Check the new preview.': '未保存：其间有人修改了此对象。请检查新的预览。',
 	'Checking what would happen…': '正在检查将产生的影响…',
+	'Nothing was saved: what the form would change does not exist any more.': '未保存：表单要修改的对象已不存在。',
+	'Nothing was deleted, because somebody has changed this meanwhile': '未删除，因为其间有人修改了此对象',
 	'Nothing was done, because it would now do more than was shown. Check it again.': '未执行任何操作，因为现在的影响会超出之前显示的范围。请重新检查。',
 	'Go ahead even if more messages arrive': '即使有更多消息到达也继续',
 	'There is nothing here that you may see.': '这里没有你有权查看的内容。',

@@ -2,6 +2,8 @@
 
 /** @type {Record<string, string>} */
 export default {
+	'Scheduled messages are left out.': '不包括定时消息。',
+	'Send or cancel them': '发送或取消定时消息',
 	'Delete {which}': '删除{which}',
 	'First page': '第一页',
 	'For example application/json': '例如 application/json',

@@ -6,7 +6,7 @@ import { action } from '../action.js';
 import { editButton, form, opener } from '../form.js';
 import { amount, duration, exact, moment, rate } from '../format.js';
 import { administered, administers, hiddenObjects, toThe } from '../role.js';
-import { editKey, editShovelForm, loadShovels, shovelForm } from '../shovel.js';
+import { deleteShovel, editKey, editShovelForm, loadShovels, shovelForm } from '../shovel.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 
@@ -64,7 +64,7 @@ export function show(c, data) {
 					{ id: 'forwarded', label: t('Forwarded'), number: true, off: true, show: (x) => amount(x.forwarded) },
 					{ id: 'doubt', label: t('Possible duplicates'), number: true, off: true, show: (x) => amount(x.in_doubt) },
 					{ id: 'node', label: t('Node'), sort: 'node', show: (x) => (x.node ? toThe(c, 'nodes', x.node) : '–') },
-					{ id: 'actions', label: '', show: (x) => actions(c, x) },
+					{ id: 'actions', label: '', show: (x) => actions(c, x, data.shovels) },
 				],
 			}),
 		),
@@ -113,8 +113,8 @@ function pending(x) {
 	return [h('span.number', null, exact(x.pending)), h('small', null, t('oldest {age}', { age: duration(x.oldest_pending_age * 1000) }))];
 }
 
-/** @param {Context} c @param {Obj} x */
-function actions(c, x) {
+/** @param {Context} c @param {Obj} x @param {Obj[]} shovels */
+function actions(c, x, shovels) {
 	if (!(x.kind === 'migration' ? c.may('administrator') : c.may('policymaker') || administers(c, x.vhost))) return null;
 	return h(
 		'span.buttons',
@@ -134,9 +134,7 @@ function actions(c, x) {
 				label: t('Delete'),
 				quiet: true,
 				loses: x.fields.src_exchange ? t('The shovel will stop, and its backlog will be lost.') : t('The shovel will stop. Its source queue stays.'),
-				run: async () => {
-					await ask('DELETE', at`shovels/vhost/${x.vhost}/${x.name}`);
-				},
+				run: () => deleteShovel(x, shovels),
 			}),
 	);
 }

@@ -10,6 +10,7 @@ import { dropChoice, keepingOfDrops, policyChanges, removedBy, total } from '../
 import { administered, administers, hiddenObjects } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
+import { ifUnchanged } from '../unchanged.js';
 
 /** @typedef {import('../app.js').Context} Context */
 /** @typedef {import('../api.js').Obj} Obj */
@@ -81,7 +82,10 @@ const deletion = (c, p, operator) =>
 		loses: t('Matching queues and exchanges will lose this policy’s settings.'),
 		preview: () => consult('warren/policies/preview', { vhost: p.vhost, name: p.name, operator, delete: true }),
 		effects: total,
-		run: (send, found) => send('DELETE', pathOf(p, operator), undefined, { shown: removedBy(found) }),
+		run: async (send, found) => {
+			const path = pathOf(p, operator);
+			await send('DELETE', path, undefined, { shown: removedBy(found), condition: await ifUnchanged(path, p) });
+		},
 	});
 
 /** @returns {Record<string, string>} */

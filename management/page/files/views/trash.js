@@ -80,8 +80,14 @@ export function show(c, trash) {
 			),
 		trash.isPartial && h('p.warn', null, t('The filter and the sorting cover only the newest {n} entries.', { n: exact(trash.entries.length) })),
 		(isOn || trash.total > 0) &&
-			h('div.trash-list', null, table(c, trash.list, { name: 'trash', key: (e) => e.id, columns: columns(c), empty: trash.unavailable_groups.length ? undefined : t('The trash is empty.') })),
+			h('div.trash-list', null, table(c, trash.list, { name: 'trash', key: (e) => e.id, columns: columns(c), empty: whyNone(c, trash) })),
 	];
+}
+
+/** Other users than administrators get only the entries that their permissions cover. @param {Context} c @param {Obj} trash */
+function whyNone(c, trash) {
+	if (trash.unavailable_groups.length) return undefined;
+	return c.may('administrator') ? t('The trash is empty.') : t('There is nothing here that you may see.');
 }
 
 /** @param {number} ms */

@@ -9,6 +9,7 @@ import { form, opener } from '../form.js';
 import { heading } from '../heading.js';
 import { permissions, topicPermissions } from '../permissions.js';
 import { t } from '../texts.js';
+import { deleteUnchanged } from '../unchanged.js';
 import { chosen, ownDeletion, tagFields, tagValues } from './users.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -78,7 +79,7 @@ export function show(c, { user: u, all, topics }) {
 					label: t('Delete user'),
 					loses: [t('The permissions of {name} will be deleted, and the user’s connections will be closed.', { name: u.name }), ownDeletion(c, [u.name])],
 					run: async () => {
-						await ask('DELETE', at`users/${u.name}`);
+						await deleteUnchanged(at`users/${u.name}`, u);
 						location.hash = link(['users']);
 					},
 				}),

@@ -8,6 +8,7 @@ import { form, opener, usualVHost } from '../form.js';
 import { ofVHost, restrictedTag } from '../role.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
+import { deleteUnchanged } from '../unchanged.js';
 
 /** @typedef {import('../app.js').Context} Context */
 /** @typedef {import('../api.js').Obj} Obj */
@@ -140,7 +141,7 @@ export function show(c, { users, permissions }) {
 					loses: [t('Their permissions will be deleted, and their connections will be closed.'), ownDeletion(c, some.map((x) => x.name))],
 					keyOf: (x) => x.name,
 					nameOf: (x) => x.name,
-					each: (x, send) => send('DELETE', at`users/${x.name}`),
+					each: (x) => deleteUnchanged(at`users/${x.name}`, x),
 					done: t('Deleted:'),
 				}),
 		}),

@@ -10,8 +10,10 @@ import { exact } from '../format.js';
 import { form } from '../form.js';
 import { heading } from '../heading.js';
 import { permissions, topicPermissions } from '../permissions.js';
+import { scheduledToo } from '../queuestate.js';
 import { administers, restricted } from '../role.js';
 import { t } from '../texts.js';
+import { ifUnchanged } from '../unchanged.js';
 import { typeField } from './vhosts.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -64,19 +66,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 										await ask('POST', guard);
 									},
 								}),
-								removal(c, { except: t('The trash does not keep transient or exclusive queues, or their messages.') }, {
-									key: 'delete',
-									label: t('Delete virtual host'),
-									typed: v.name,
-									loses: t(
-										'Its {n} {n|queue|queues} and all its messages, exchanges, policies and permissions will be deleted.',
-										{ n: queues ?? '' },
-									),
-									run: async (send) => {
-										await send('DELETE', path);
-										location.hash = link(['vhosts'], { vhost: null });
-									},
-								}),
+								deletion(c, v),
 							],
 				),
 		),
@@ -106,6 +96,36 @@ export function show(c, { vhost: v, all, topics, queues }) {
 		topics && topicPermissions(c, { vhost: v.name }, topics),
 		c.may('administrator') && h('section', { key: 'change' }, h('h2', null, t('Settings')), form(c, settingsForm(v))),
 	];
+}
+
+/** @param {Context} c @param {Obj} vhost */
+const deletion = (c, vhost) =>
+	removal(c, { except: t('The trash does not keep transient or exclusive queues, or their messages.') }, {
+		key: 'delete',
+		label: t('Delete virtual host'),
+		typed: vhost.name,
+		loses: t('All its queues, exchanges, policies and permissions will be deleted.'),
+		preview: () => get(at`warren/vhosts/${vhost.name}/contents`),
+		effects: losses,
+		run: async (send, found) => {
+			const path = at`vhosts/${vhost.name}`;
+			const shown = found.uncounted_queues ? undefined : found.messages + found.messages_scheduled;
+			await send('DELETE', path, undefined, { shown, condition: await ifUnchanged(path, vhost) });
+			location.hash = link(['vhosts'], { vhost: null });
+		},
+	});
+
+/** @param {Obj} found the contents of a virtual host */
+function losses({ queues, streams, delayed_exchanges: delayed, messages, messages_scheduled: scheduled, uncounted_queues: uncounted }) {
+	const counted = [t('{n} {n|message|messages} will be deleted.', { n: exact(messages) }), scheduledToo(scheduled)];
+	return h(
+		'b',
+		null,
+		`${t('It has {n} {n|queue|queues}.', { n: exact(queues) })} `,
+		uncounted ? t('All messages will be deleted. Their number is unknown.') : counted,
+		streams > 0 && ` ${t('{n} {n|stream|streams} will be deleted too, with all {n|its|their} messages.', { n: exact(streams) })}`,
+		delayed > 0 && ` ${t('{n} delayed {n|exchange|exchanges} will be deleted too, with all {n|its|their} messages.', { n: exact(delayed) })}`,
+	);
 }
 
 /** @param {Obj} vhost @returns {Obj} */
