@@ -6,7 +6,7 @@ import { action } from './action.js';
 import { editButton, form } from './form.js';
 import { zone, zonedMoment, zoneName } from './format.js';
 import { findingText } from './health.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

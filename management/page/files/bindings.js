@@ -8,7 +8,7 @@ import { differingKeys } from './draft.js';
 import { argumentsOf, rowsOf } from './fields.js';
 import { editButton, form } from './form.js';
 import { why } from './refusal.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

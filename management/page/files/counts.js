@@ -7,7 +7,7 @@ import { declaredOf } from './arguments.js';
 import { form } from './form.js';
 import { amount, moment } from './format.js';
 import { getOrRefusal } from './refusal.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

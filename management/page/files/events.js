@@ -5,7 +5,7 @@ import { get } from './api.js';
 import { link } from './address.js';
 import { duration, exact, moment } from './format.js';
 import { colour, findingText } from './health.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

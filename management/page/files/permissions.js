@@ -5,7 +5,7 @@ import { ask, at, readIfPresent } from './api.js';
 import { action } from './action.js';
 import { editButton, form, opener, usualVHost } from './form.js';
 import { commands, toThe } from './role.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 import { deleteUnchanged } from './unchanged.js';
 

@@ -6,7 +6,7 @@ import { valueOf } from './arguments.js';
 import { named } from './bindings.js';
 import { disposalChoice } from './disposal.js';
 import { exact } from './format.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

@@ -10,7 +10,7 @@ import { argumentsOf, rowsOf } from './fields.js';
 import { form, opener } from './form.js';
 import { duration, exact, moment } from './format.js';
 import { stringify } from './json.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

@@ -6,7 +6,7 @@ import { action } from './action.js';
 import { keepingOfQueues, removal } from './disposal.js';
 import { bytes, duration, exact, zonedMoment } from './format.js';
 import { getOrRefusal } from './refusal.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

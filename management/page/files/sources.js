@@ -4,7 +4,7 @@
 import { at, get, maybe } from './api.js';
 import { samples } from './chart.js';
 import { facts, readAndKeep, recall, refreshMs } from './lastknown.js';
-import { list } from './table.js';
+import { list } from './rows.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */

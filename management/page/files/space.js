@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { link } from './address.js';
 import { bytes, duration } from './format.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */

@@ -9,7 +9,7 @@ import { detail, preview } from './message.js';
 import { publishForm } from './publish.js';
 import { perSecond } from './queuestate.js';
 import { why } from './refusal.js';
-import { small } from './table.js';
+import { small } from './rows.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */

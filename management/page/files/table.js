@@ -2,8 +2,8 @@
 // lines: the name, and the other cells with their labels.
 
 import { h } from './dom.js';
-import { get } from './api.js';
 import { exact } from './format.js';
+import { dimmed, headed } from './rows.js';
 import { keepVisible, pick, report } from './selection.js';
 import { t } from './texts.js';
 
@@ -33,33 +33,8 @@ import { t } from './texts.js';
  * @property {Child} [tools] beside the filter
  */
 
-export const pageSize = 100;
-
 /** A table with more columns gets narrower ones, so that it fits the screen. */
 const roomyColumnsMax = 8;
-
-/**
- * Reads the page of a list that the address asks for.
- * @param {Context} c
- * @param {string} path
- * @param {Record<string, string | number | boolean>} [more]
- */
-export async function list(c, path, more = {}) {
-	const { page, name, regex, sort, reverse } = c.query;
-	const ask = {
-		page: page || 1,
-		page_size: pageSize,
-		name,
-		use_regex: regex && 'true',
-		sort,
-		sort_reverse: reverse && 'true',
-		...more,
-	};
-	const found = await get(path, ask);
-	if (found.items.length || !(Number(page) > 1)) return found;
-	c.set({ page: null }, true); // the list has become shorter
-	return get(path, { ...ask, page: 1 });
-}
 
 /**
  * A list with its filter, its columns and its pages.
@@ -215,20 +190,6 @@ function cell(x, content, first) {
 	);
 }
 
-/** Returns the class of a cell that is zero or unknown. @param {Child} content */
-function dimmed(content) {
-	const text = textOf(content);
-	if (text === '–') return 'none';
-	return /^0(\sB)?(\/s)?$/.test(text) ? 'zero' : undefined;
-}
-
-/** @param {Child} child @returns {string} */
-function textOf(child) {
-	if (Array.isArray(child)) return child.map(textOf).join('');
-	if (child === null || child === undefined || typeof child === 'boolean') return '';
-	return typeof child === 'object' ? textOf(child.children) : String(child);
-}
-
 /** @param {Context} c @param {Obj[]} rows @param {Options} o */
 function pickAll(c, rows, o) {
 	const keys = rows.map(o.key);
@@ -279,9 +240,6 @@ function heading(c, x) {
 	);
 }
 
-/** What heads a column: one of buttons has a name for those who hear it. @param {string} label */
-const headed = (label) => label || h('span.heard', null, t('Actions'));
-
 /** @param {Context} c @param {Obj} data */
 function pages(c, data) {
 	if (!(data.page_count > 1)) return null;
@@ -298,43 +256,5 @@ function pages(c, data) {
 		turn(data.page - 1, t('Previous')),
 		h('span', null, t('Page {n} of {all}', { n: data.page, all: exact(data.page_count) })),
 		turn(data.page + 1, t('Next')),
-	);
-}
-
-/**
- * A small table of what is known whole.
- * @param {string[]} heads
- * @param {Child[][]} rows
- * @param {string} [empty]
- */
-export function small(heads, rows, empty) {
-	if (!rows.length) return h('p.muted', null, empty ?? t('No entries.'));
-	return h(
-		'div.scroll',
-		null,
-		h(
-			'table',
-			null,
-			h(
-				'thead',
-				null,
-				h(
-					'tr',
-					null,
-					heads.map((x) => h('th', { scope: 'col' }, headed(x))),
-				),
-			),
-			h(
-				'tbody',
-				null,
-				rows.map((row) =>
-					h(
-						'tr',
-						null,
-						row.map((x, i) => h(i ? 'td' : 'th', { 'data-label': heads[i], class: i > 0 && dimmed(x), scope: i ? undefined : 'row' }, x)),
-					),
-				),
-			),
-		),
 	);
 }

@@ -8,7 +8,7 @@ import { amount, bytes, duration, moment, plain, size } from '../format.js';
 import { form, opener } from '../form.js';
 import { heading } from '../heading.js';
 import { mayClose } from '../role.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 import { channelTable } from './channels.js';
 import { clientName, client, protocol, state } from './connections.js';

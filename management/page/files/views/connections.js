@@ -6,7 +6,8 @@ import { link } from '../address.js';
 import { bulk } from '../bulk.js';
 import { amount, bytes, duration, size } from '../format.js';
 import { hiddenClients, mayClose } from '../role.js';
-import { list, table } from '../table.js';
+import { list } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

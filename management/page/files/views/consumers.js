@@ -6,7 +6,8 @@ import { link } from '../address.js';
 import { amount, rate } from '../format.js';
 import { badge, diagnose, findingOf } from '../health.js';
 import { hiddenClients, hiddenObjects, watches } from '../role.js';
-import { list, small, table } from '../table.js';
+import { list, small } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 import { clientName } from './connections.js';
 

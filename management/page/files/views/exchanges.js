@@ -11,7 +11,8 @@ import { argumentsOf } from '../fields.js';
 import { rate } from '../format.js';
 import { form, opener, usualVHost, vhostField } from '../form.js';
 import { hiddenObjects } from '../role.js';
-import { list, table } from '../table.js';
+import { list } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

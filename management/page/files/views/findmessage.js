@@ -7,7 +7,7 @@ import { moment } from '../format.js';
 import { findingText } from '../health.js';
 import { why } from '../refusal.js';
 import { hiddenObjects } from '../role.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

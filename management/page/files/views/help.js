@@ -2,7 +2,7 @@
 
 import { h } from '../dom.js';
 import { downloadLink, get } from '../api.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 
 export const title = () => t('Help');

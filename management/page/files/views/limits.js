@@ -6,7 +6,7 @@ import { action } from '../action.js';
 import { bytes, exact, exactBytes } from '../format.js';
 import { editButton, form, opener, usualVHost } from '../form.js';
 import { administered, administers } from '../role.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

@@ -7,7 +7,8 @@ import { editButton, form, opener } from '../form.js';
 import { amount, duration, exact, moment, rate } from '../format.js';
 import { administered, administers, hiddenObjects, toThe } from '../role.js';
 import { deleteShovel, editKey, editShovelForm, loadShovels, shovelForm } from '../shovel.js';
-import { list, table } from '../table.js';
+import { list } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

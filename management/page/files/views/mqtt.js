@@ -8,7 +8,7 @@ import { usualVHost } from '../form.js';
 import { bytes, moment } from '../format.js';
 import { getOrRefusal } from '../refusal.js';
 import { administers } from '../role.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

@@ -7,7 +7,7 @@ import { chart, depths, range, rangePicker, samples } from '../chart.js';
 import { amount, bytes, duration, exact, size } from '../format.js';
 import { heading } from '../heading.js';
 import { diagnose } from '../health.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 import { clusterFindings, groupRows } from './nodes.js';
 import { gauge, stateOf } from './overview.js';

@@ -6,7 +6,7 @@ import { amount, exact } from '../format.js';
 import { colour, diagnose, findingText } from '../health.js';
 import { readOrRecall } from '../lastknown.js';
 import { nodesSource } from '../sources.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 import { advice, nodeRows } from './overview.js';
 

@@ -12,7 +12,7 @@ import { readAndKeep, recall } from '../lastknown.js';
 import { hiddenClients, hiddenObjects, ofVHost } from '../role.js';
 import { overviewSource } from '../sources.js';
 import { spaceSection } from '../space.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */

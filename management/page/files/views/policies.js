@@ -8,7 +8,7 @@ import { argumentsOf, rowsOf } from '../fields.js';
 import { editButton, form, opener, usualVHost, vhostField } from '../form.js';
 import { dropChoice, keepingOfDrops, policyChanges, removedBy, total } from '../preview.js';
 import { administered, administers, hiddenObjects } from '../role.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { t } from '../texts.js';
 import { ifUnchanged } from '../unchanged.js';
 

@@ -23,7 +23,7 @@ import { keptFor, showReplay } from '../replay.js';
 import { administers, toThe } from '../role.js';
 import { loadScheduled, showScheduled } from '../scheduled.js';
 import { isStream, loadReaders, loadStream, showReaders, showStream, streamFigures } from '../stream.js';
-import { small } from '../table.js';
+import { small } from '../rows.js';
 import { liveTail } from '../tail.js';
 import { t } from '../texts.js';
 

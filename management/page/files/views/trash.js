@@ -6,7 +6,8 @@ import { action } from '../action.js';
 import { announce } from '../announcement.js';
 import { amount, exact, exactDuration, moment, size } from '../format.js';
 import { form, opener } from '../form.js';
-import { pageSize, table } from '../table.js';
+import { pageSize } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 import { undoNow } from '../undo.js';
 

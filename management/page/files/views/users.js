@@ -6,7 +6,8 @@ import { link } from '../address.js';
 import { bulk } from '../bulk.js';
 import { form, opener, usualVHost } from '../form.js';
 import { ofVHost, restrictedTag } from '../role.js';
-import { list, table } from '../table.js';
+import { list } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 import { deleteUnchanged } from '../unchanged.js';
 

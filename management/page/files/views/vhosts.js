@@ -5,7 +5,8 @@ import { ask, at } from '../api.js';
 import { link } from '../address.js';
 import { amount, rate } from '../format.js';
 import { form, opener } from '../form.js';
-import { list, table } from '../table.js';
+import { list } from '../rows.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
