@@ -88,6 +88,7 @@ func TestPurgeAndDeletionCountWaitingMessages(t *testing.T) {
 		}
 
 		s.schedule(c.queue, 1)
+		s.wantStored("queues/shop/"+c.queue, `"messages_scheduled":3`)
 		s.answer()
 		if isList {
 			s.waitForText("is now 4, and the most allowed is 3")

@@ -68,5 +68,7 @@ async function runEach(c, rows, b, send) {
 			c.state.isOutdated ||= isOutdated(e);
 		}
 	}
+
+	if (c.state.isOutdated) await c.reload(); // the next question must not open with the old numbers
 	c.state.outcomes = outcomes;
 }
