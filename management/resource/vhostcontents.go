@@ -6,11 +6,13 @@ import (
 	"warren/fsm/meta"
 )
 
-// vhostContents is what the deletion of a vhost would remove. The messages of streams and delayed exchanges are not counted.
+// vhostContents is what the deletion of a vhost would remove. The messages of streams and delayed exchanges are not counted,
+// nor are retained MQTT messages.
 type vhostContents struct {
 	Queues    int   `json:"queues"`
 	Streams   int   `json:"streams"`
 	Delayed   int   `json:"delayed_exchanges"`
+	HasMQTT   bool  `json:"has_mqtt_data"`
 	Messages  int64 `json:"messages"`
 	Scheduled int64 `json:"messages_scheduled"`
 	Uncounted int   `json:"uncounted_queues"` // their leaders have not responded
@@ -29,6 +31,10 @@ func (q *request) contentsOf(h *meta.VHost) (c vhostContents) {
 		if x.Role == meta.RoleDelayed {
 			c.Delayed++
 		}
+	}
+
+	for x := range v.CompactedQueues() {
+		c.HasMQTT = c.HasMQTT || x.VHost == h.Name
 	}
 
 	for _, s := range q.node.Queues.QueueStatuses(q.ctx, counted) {

@@ -5,8 +5,7 @@
 // Scheduler decides when the data goes to the disk, and when the space of a removed file is freed:
 //
 //   - A write goes to the page cache at once, so freeing memory never waits.
-//   - File.WriteOut proceeds in steps. Data that no caller flushes is flushed likewise, before the kernel would do so in
-//     one burst.
+//   - File.WriteOut proceeds in steps. Data that no caller flushes is flushed likewise, as it arrives.
 //   - Remove removes the name at once, and frees the space in steps.
 //
 // The rate of the steps rises while the log's syncs are as fast as usual, and halves when one is slow. It never falls so

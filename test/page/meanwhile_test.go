@@ -203,6 +203,20 @@ func TestErrorsOutlastTheirRow(t *testing.T) {
 	s.waitForText("cap” does not exist.")
 }
 
+func TestReplacedBindingIsReportedAfterALostResponse(t *testing.T) {
+	s := openShop(t)
+	s.pauseUpdates()
+	apiRequest(t, s.node, "POST", "bindings/shop/e/amq.direct/q/orders", object{"routing_key": "former"})
+
+	s.visit("#/queues/shop/orders?tab=bindings")
+	s.clickInRow("former", "Edit")
+	s.waitUntil(openForm + "?.querySelector('button.main:enabled')")
+	s.withElement(openForm+".querySelector('input:enabled')", "x.value += '1'; x.dispatchEvent(new Event('input'))")
+	s.interceptRequests("send(...all).then((r) => all[1]?.method === 'DELETE' ? Promise.reject(new TypeError('lost')) : r)")
+	s.submit()
+	s.waitForText("The new binding exists")
+}
+
 // A browser reports no change if the same file is chosen again.
 func TestCorrectedFileIsReadAgain(t *testing.T) {
 	s := openShop(t)

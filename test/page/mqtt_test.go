@@ -30,6 +30,10 @@ func TestListAndDeleteMQTTSessionsAndRetainedMessages(t *testing.T) {
 
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
+	b.visit("#/vhosts/%2F")
+	b.click("Delete virtual host")
+	b.waitForText("retained MQTT messages and MQTT sessions will be deleted too")
+
 	b.visit("#/mqtt?retained=b")
 	b.waitUntil(query("#sessions tbody") + " && !" + query("#retained tbody"))
 	b.visit("#/mqtt")

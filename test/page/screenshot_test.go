@@ -31,10 +31,10 @@ const (
 )
 
 // demoViews lists the views to capture for review. If link is set, the screenshot shows that link's target.
-var demoViews = []struct{ name, address, link string }{
+var demoViews = []struct{ name, address, linkSelector string }{
 	{"overview", "#/?range=60&", ""},
 	{"timeline", "#/timeline?", ""},
-	{"find-message", "#/timeline?", "Show their IDs"},
+	{"find-message", "#/timeline?", "main a[href^='#/find-message'][href*='queue=']"},
 	{"queue-charts", "#/queues/demo/sms?tab=charts&", ""},
 	{"map", "#/map/demo?", ""},
 	{"queues", "#/queues?", ""},
@@ -157,8 +157,8 @@ func (b *browser) captureViews(dir string, names []string) {
 				continue
 			}
 			b.visit(view.address + "vhost=demo")
-			if view.link != "" {
-				b.click(view.link)
+			if view.linkSelector != "" {
+				b.clickSelector(view.linkSelector)
 			}
 			<-time.After(viewLoadDelay) // a view may load more after it is first drawn
 			b.writeFile(filepath.Join(dir, view.name+"-"+style.name+".png"), b.captureScreenshot())

@@ -50,7 +50,7 @@ import { t } from './texts.js';
 
 /** @typedef {Present & {consent: Consent}} Submission */
 
-/** @typedef {import('./draft.js').Draft & {vhost?: string, hasObject?: boolean, scope?: Obj, consent?: Consent & {of: string}, isOutdated?: boolean, busy?: boolean, bad?: string, good?: string}} State */
+/** @typedef {import('./draft.js').Draft & {vhost?: string, hasObject?: boolean, mayBeSaved?: boolean, scope?: Obj, consent?: Consent & {of: string}, isOutdated?: boolean, busy?: boolean, bad?: string, good?: string}} State */
 
 /** How long typing rests before a preview is requested. */
 const restMs = 300;
@@ -185,13 +185,14 @@ function consentTo(c, f, now, values) {
 
 /** @param {Context} c @param {Form} f @param {State} now @param {Obj} shown */
 async function submit(c, f, now, shown) {
-	Object.assign(now, { busy: true, bad: '', good: '' });
+	Object.assign(now, { busy: true, bad: '', good: '', mayBeSaved: false });
 	c.redraw();
 
 	try {
 		const present = await f.reread?.(shown);
 		const values = present ? rebase(f, now, { ...present.values, scope: shown.scope }) : shown;
 		const submission = { values: {}, condition: {}, ...present, consent: now.consent ?? {} };
+		now.mayBeSaved = true;
 		const good = (await f.run(values, submission)) || (f.silent ? '' : t('Done'));
 
 		await c.reload(); // so that the form cannot open again with the values from before
@@ -199,7 +200,7 @@ async function submit(c, f, now, shown) {
 		else c.forms[f.key] = { good };
 		if (here().query.open === f.key) c.set({ open: null }, true);
 	} catch (error) {
-		Object.assign(now, isOutdated(error) ? { isOutdated: true } : { bad: why(error) });
+		Object.assign(now, isOutdated(error) ? { isOutdated: true, mayBeSaved: false } : { bad: why(error) });
 		if (f.reread || now.isOutdated || isOvertaken(error)) await c.reload();
 		if (now.isOutdated) delete now.scope;
 	}

@@ -25,7 +25,7 @@ function ofForm(c) {
 	if (!state?.edits || state.busy || drawn.has(state)) return null;
 	if (state.vhost !== c.query.vhost) return null; // the user has hidden it
 
-	const text = state.hasObject ? t('Nothing was saved: what the form would change does not exist any more.') : state.bad;
+	const text = state.hasObject && !state.mayBeSaved ? t('Nothing was saved: what the form would change does not exist any more.') : state.bad;
 	return text && notice(c.query.open, text, () => c.set({ open: null }));
 }
 

@@ -26,6 +26,7 @@ export default {
 	'It does not have to exist': '也可以是尚不存在的',
 	'It has {n} {n|queue|queues}.': '其中有 {n} 个队列。',
 	'{n} delayed {n|exchange|exchanges} will be deleted too, with all {n|its|their} messages.': '{n} 个延迟交换机及其所有消息也将被删除。',
+	'Any retained MQTT messages and MQTT sessions will be deleted too, and cannot be brought back.': 'MQTT 保留消息和 MQTT 会话（如有）也将被删除，且无法恢复。',
 	'{n} {n|stream|streams} will be deleted too, with all {n|its|their} messages.': '{n} 个流及其所有消息也将被删除。',
 	'Leave empty to keep the password. A new password ends the user’s web UI sessions.': '留空则保持原密码。新密码会结束该用户的 Web 界面会话。',
 	'New password': '新密码',

@@ -116,7 +116,7 @@ const deletion = (c, vhost) =>
 	});
 
 /** @param {Obj} found the contents of a virtual host */
-function losses({ queues, streams, delayed_exchanges: delayed, messages, messages_scheduled: scheduled, uncounted_queues: uncounted }) {
+function losses({ queues, streams, delayed_exchanges: delayed, has_mqtt_data: hasMQTT, messages, messages_scheduled: scheduled, uncounted_queues: uncounted }) {
 	const counted = [t('{n} {n|message|messages} will be deleted.', { n: exact(messages) }), scheduledToo(scheduled)];
 	return h(
 		'b',
@@ -125,6 +125,7 @@ function losses({ queues, streams, delayed_exchanges: delayed, messages, message
 		uncounted ? t('All messages will be deleted. Their number is unknown.') : counted,
 		streams > 0 && ` ${t('{n} {n|stream|streams} will be deleted too, with all {n|its|their} messages.', { n: exact(streams) })}`,
 		delayed > 0 && ` ${t('{n} delayed {n|exchange|exchanges} will be deleted too, with all {n|its|their} messages.', { n: exact(delayed) })}`,
+		hasMQTT && ` ${t('Any retained MQTT messages and MQTT sessions will be deleted too, and cannot be brought back.')}`,
 	);
 }
 
