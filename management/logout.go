@@ -95,11 +95,7 @@ func (s *Server) identifySession(v *meta.View, r *http.Request) (id, user string
 // pruneLogouts returns the deletions of expired logouts, or an error if a user has too many others.
 func (s *Server) pruneLogouts(v *meta.View, user string) (deletions []meta.Op, err error) {
 	ofUser, now := 0, s.now().Unix()
-	for setting := range v.Settings() {
-		if !strings.HasPrefix(setting.Name, meta.EndedSessionPrefix) {
-			continue
-		}
-
+	for setting := range v.SettingsWith(meta.EndedSessionPrefix) {
 		expiryText, owner, _ := strings.Cut(setting.Value, " ")
 		expiry, _ := strconv.ParseInt(expiryText, 10, 64) // written by endSession
 		switch {

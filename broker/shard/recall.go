@@ -15,7 +15,8 @@ import (
 // leader continues. It begins their handovers a window at a time, and each takes the path of a dead letter.
 type recalls struct {
 	featureBase
-	byQueue map[mq.QueueID]*recallProgress
+	byQueue    map[mq.QueueID]*recallProgress
+	abandoning []mq.QueueID // the queues of the present series of noteUndelivered calls
 }
 
 // recallProgress is what this leader has done for the recall of one queue.
@@ -152,6 +153,9 @@ func (rc *recalls) noteUndelivered(x *handover.Transfer) {
 		return
 	}
 
+	if len(p.abandoning) == 0 { // otherwise the queue is listed, or advances after its proposal
+		rc.abandoning = append(rc.abandoning, x.Source.Source())
+	}
 	p.abandoning = queue.AppendHandover(p.abandoning, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket})
 	if p.to.Into != 0 {
 		p.next, p.isPastUndone = math.MaxUint64, true
@@ -160,9 +164,9 @@ func (rc *recalls) noteUndelivered(x *handover.Transfer) {
 
 // abandonUndelivered follows a series of noteUndelivered calls.
 func (rc *recalls) abandonUndelivered() {
-	for id, p := range rc.byQueue {
-		if len(p.abandoning) > 0 {
-			rc.advance(id)
-		}
+	queues := rc.abandoning
+	rc.abandoning = nil
+	for _, id := range queues {
+		rc.advance(id)
 	}
 }

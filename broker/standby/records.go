@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"warren/fsm/meta"
@@ -87,9 +86,9 @@ func (s *Service) deleteSetting(ctx context.Context, v *meta.View, name string) 
 }
 
 func storedRecords(v *meta.View, prefix string) (all []record) {
-	for setting := range v.Settings() {
+	for setting := range v.SettingsWith(prefix) {
 		var r record
-		if strings.HasPrefix(setting.Name, prefix) && json.Unmarshal([]byte(setting.Value), &r) == nil {
+		if json.Unmarshal([]byte(setting.Value), &r) == nil {
 			all = append(all, r)
 		}
 	}

@@ -61,10 +61,7 @@ func IsSetting(name string) bool { return strings.HasPrefix(name, settingPrefix)
 
 // Stored returns all records, whether they are in force or not.
 func Stored(v *meta.View) (records []*Record) {
-	for s := range v.Settings() {
-		if !IsSetting(s.Name) && s.Name > settingPrefix { // settings are sorted by name
-			break
-		}
+	for s := range v.SettingsWith(settingPrefix) {
 		if r := Decode(s.Name, s.Value); r != nil {
 			records = append(records, r)
 		}

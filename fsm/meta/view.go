@@ -238,6 +238,11 @@ func (v *View) Setting(name string) (string, bool) {
 // Settings iterates over the cluster settings by name.
 func (v *View) Settings() iter.Seq[*Setting] { return valuesOf(&v.settings, nil) }
 
+// SettingsWith is like Settings for the names that have a prefix.
+func (v *View) SettingsWith(prefix string) iter.Seq[*Setting] {
+	return valuesOf(&v.settings, []byte(prefix))
+}
+
 func findRecord[T any](t tree[*T], key []byte) *T {
 	v, _ := lookUp(&t, key)
 	return v
