@@ -18,7 +18,8 @@ import (
 
 const (
 	// earlyMinMs is how much earlier a message must expire. The nodes' clocks differ a little, and a queue with one TTL
-	// should need no timetable.
+	// should need no timetable. A message that is not early may thus leave so much too late. The early ones wait as
+	// long, so that none overtakes a message with the same TTL.
 	earlyMinMs = 50
 	// earlyKeptMin is how many items a queue may have even if the budget is used up.
 	earlyKeptMin = 4096
@@ -36,7 +37,7 @@ type earlyExpiries struct {
 	chargedBytes int64
 }
 
-// noteArrival takes the stored expiry of a new message that is not scheduled.
+// noteArrival takes the expiry of a new message that is not scheduled.
 func (ex *expiries) noteArrival(q *leaderQueue, seq mq.Seq, expiryMs int64) {
 	e := &q.expiry
 	isScanning := e.early != nil && !e.early.isScanned
@@ -78,6 +79,10 @@ func (ex *expiries) addEarly(q *leaderQueue, seq mq.Seq, expiryMs int64) {
 	}
 	if q.expiry.early == nil {
 		q.expiry.early = &earlyExpiries{horizonMs: neverMs, isScanned: true}
+	}
+
+	if expiryMs != queue.ExpiresAtOnce {
+		expiryMs = mq.AddMs(expiryMs, earlyMinMs)
 	}
 
 	e := q.expiry.early

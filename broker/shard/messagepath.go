@@ -240,11 +240,12 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 	}
 	q.stats.Publish++
 	q.length.arrivals++
-	if m.ExpiryMs != 0 {
+	expiryMs := m.ExpiryMs
+	if expiryMs != 0 {
 		q.expiry.mayExpire = true
-		l.expiries.startTTL(q, m, commit)
+		expiryMs = l.expiries.startTTL(q, m, commit)
 	}
-	l.expiries.noteArrival(q, m.Seq, m.ExpiryMs)
+	l.expiries.noteArrival(q, m.Seq, expiryMs)
 	if m.Flags&queue.Undone != 0 {
 		q.undone.note()
 	}

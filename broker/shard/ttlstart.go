@@ -32,17 +32,26 @@ type extension struct {
 	expiryMs    int64
 }
 
-// startTTL starts the TTL of a message that has just been committed.
-func (ex *expiries) startTTL(q *leaderQueue, m *queue.Enqueued, commit commitTimes) {
+// startTTL starts the TTL of a message that has just been committed, and returns when it ends at the latest. Messages
+// with one TTL get these times in their order, however long their commits took.
+func (ex *expiries) startTTL(q *leaderQueue, m *queue.Enqueued, commit commitTimes) (latestMs int64) {
 	if m.ExpiryMs == queue.ExpiresAtOnce || m.FromBackup || q.rec.Role != meta.ClientQueue {
-		return
+		return m.ExpiryMs
 	}
 	ex.stopClock(q, commit.appliedMs) // until the dispatch that follows the commit
 	ttlMs := ttlOf(q.rec, m.Content)
-	expiryMs := mq.AddMs(commit.appliedMs, max(0, ttlMs))
-	if ttlMs < 0 || expiryMs-m.ExpiryMs <= ttlMs/ttlPrecision {
-		return
+	if ttlMs < 0 {
+		return m.ExpiryMs
 	}
+
+	expiryMs := mq.AddMs(commit.appliedMs, ttlMs)
+	if expiryMs-m.ExpiryMs > ttlMs/ttlPrecision {
+		ex.extend(q, m, expiryMs, commit)
+	}
+	return max(expiryMs, m.ExpiryMs)
+}
+
+func (ex *expiries) extend(q *leaderQueue, m *queue.Enqueued, expiryMs int64, commit commitTimes) {
 	extensions := q.expiry.extensions
 	var latest *extension
 	if len(extensions) > 0 && extensions[len(extensions)-1].last+1 == m.Seq {

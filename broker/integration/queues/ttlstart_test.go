@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -123,4 +124,44 @@ func TestGetDoesNotCountExpiredSuccessors(t *testing.T) {
 			t.Errorf("%d messages remain, want 0", n)
 		}
 	})
+}
+
+// Each case publishes messages after pauses, in ms. Their commits take no time, or all end at the given time.
+func TestDeadLettersOfOneTTLKeepTheirOrder(t *testing.T) {
+	type message struct{ pauseMs, ttlMs int64 }
+	for name, c := range map[string]struct {
+		messages []message
+		commitMs int64
+		want     []string
+	}{
+		"behind a TTL that started late": {[]message{{0, 700}, {340, 350}, {10, 700}, {10, 350}}, 690, []string{"1", "3", "0", "2"}},
+		"behind an almost equal expiry":  {[]message{{0, 700}, {310, 350}, {0, 700}, {10, 350}}, 0, []string{"0", "1", "3", "2"}},
+		"with a single long TTL":         {[]message{{0, 10_000}, {60, 10_000}}, 150, []string{"0", "1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			brokertest.RunSimulated(t, func(t *testing.T) {
+				h := brokertest.NewCluster(t, 3, 1)
+				s := h.Nodes[1].Connect(t)
+				s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+				s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
+				if c.commitMs > 0 {
+					time.AfterFunc(mq.Duration(c.commitMs), h.DelayCommit(t, 1))
+				}
+
+				for i, m := range c.messages {
+					time.Sleep(mq.Duration(m.pauseMs))
+					content := format.Encode("", "q", basic.Properties{Present: basic.HasExpiration, Expiration: fmt.Sprint(m.ttlMs)}, fmt.Append(nil, i))
+					if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: m.ttlMs}); err != nil {
+						t.Fatal(err)
+					}
+					s.Flush()
+				}
+
+				brokertest.AdvanceTime(11 * time.Second)
+				if got := s.GetAll(t, "dead"); !slices.Equal(got, c.want) {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
 }
