@@ -24,9 +24,9 @@ func TestImportNamesWhatItLeavesDifferent(t *testing.T) {
 		`{"exchanges":[{"name":"x","type":"direct"}],"queues":[{"name":"q"}]}`: "",
 	} {
 		result, err := n.Execute(t.Context(), "import_definitions", file)
-		_, difference, _ := strings.Cut(fmt.Sprintf("%s", result), "differs from the file")
+		_, difference, _ := strings.Cut(fmt.Sprint(result), "differs from the file")
 		if err != nil || !strings.Contains(difference, want) || want == "" && difference != "" {
-			t.Errorf("%s: got %s, %v, want a difference in %q", file, result, err, want)
+			t.Errorf("%s: got %v, %v, want a difference in %q", file, result, err, want)
 		}
 	}
 }
