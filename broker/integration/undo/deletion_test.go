@@ -319,7 +319,7 @@ func TestUndoneQueuesShareEntries(t *testing.T) {
 			s.PublishNumbers(t, fmt.Sprint(i), 1)
 		}
 		h.Administer(meta.VHostDelete{Name: "v"})
-		time.Sleep(time.Second)
+		brokertest.AdvanceTime(time.Second)
 
 		h.SetCommitDelay(1, time.Millisecond)
 		h.SetCommitDelay(2, time.Millisecond)
