@@ -101,12 +101,12 @@ func (g *Group) findOldestNeeded(r *raftRun, first uint64) uint64 {
 	return oldest
 }
 
-// countRetainable returns how many of the newest entries may be kept for a follower: none near a limit of disk or memory.
+// countRetainable returns how many of the newest entries may be kept for a follower. A short disk does not lower that
+// number: the follower's disk is probably short too, and then has no room for a snapshot beside its own data.
 func (g *Group) countRetainable() uint64 {
 	log, hasSizes := g.stores.log.(tailSizer)
 	m, isLinker := g.machine.(Linker)
-	isUrgent := g.env.Background != nil && g.env.Background.IsUrgent()
-	if !hasSizes || !isLinker || isUrgent {
+	if !hasSizes || !isLinker {
 		return 0
 	}
 	return log.CountNewestWithin(min(m.BodyBytes()/trailingDivisor, retainedBytesMax), trailingEntriesMax)

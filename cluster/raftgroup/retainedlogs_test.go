@@ -78,13 +78,13 @@ func TestLeaderKeepsNoEntriesIfSnapshotIsCheaper(t *testing.T) {
 	})
 }
 
-func TestKeptEntriesAreDeletedWhenDiskIsShort(t *testing.T) {
+func TestKeptEntriesStayWhenDiskIsShort(t *testing.T) {
 	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
 		clustertest.Must(t, l.leader.Snapshot(t.Context()))
 		l.background.SetUrgent(true)
 		l.leader.Reclaim(t.Context(), Shortage{GainMin: 1 << 30, FreeBytes: func() int64 { return 0 }})
-		if !l.hasOnlyTrailingEntries() {
-			t.Errorf("%+v", l.leader.Stats())
+		if first := l.leader.Stats().FirstIndex; first != neededIndex {
+			t.Errorf("the log begins at %d", first)
 		}
 	})
 }

@@ -73,9 +73,6 @@ func (s *Scheduler) Run(ctx context.Context) {
 // call. It does not block.
 func (s *Scheduler) SetUrgent(urgent bool) { s.relaxed.Store(!urgent) }
 
-// IsUrgent returns what SetUrgent has set, and true before its first call.
-func (s *Scheduler) IsUrgent() bool { return !s.relaxed.Load() }
-
 func (s *Scheduler) isPacing() bool { return s.relaxed.Load() && !s.stopped.Load() }
 
 // NoteLogWrite records the duration of a write to the log, including its sync. It does not block.
