@@ -38,10 +38,11 @@ declare -A group_of title_of niceness_of
 # section GROUP NAME TITLE registers the function section_NAME. Sections run in this order.
 section() { names+=("$2") group_of[$2]=$1 title_of[$2]=$3; }
 
-# A group can have two more sequences of sections. Each runs beside the sections that are registered after its first.
-# side_section adds to the one with ordinary priority. background_section adds a section that only computes: it has
-# the lowest priority, and so uses the CPU time that the others leave.
+# A group can have three more sequences of sections. Each runs beside the sections that are registered after its first.
+# side_section adds to the one with ordinary priority. low_section yields to real nodes, but still gets enough CPU time
+# for the timeouts of unit tests. background_section only computes, and so uses the CPU time that the others leave.
 side_section() { section "$@" && niceness_of[$2]=0; }
+low_section() { section "$@" && niceness_of[$2]=7; }
 background_section() { section "$@" && niceness_of[$2]=19; }
 
 # shellcheck source=test/sections.sh

@@ -29,9 +29,10 @@ background_section long chart "the Helm chart, with several sets of values and K
 background_section long vulnerabilities 'govulncheck'
 background_section long seeds 'the model checker: over a thousand seeds, and some with the race detector'
 
-side_section long races 'all unit tests with the race detector'
-side_section long racereach "CI's sample for the race detector reaches the goroutines and locks"
-side_section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
+low_section long races 'all unit tests with the race detector'
+low_section long racereach "CI's sample for the race detector reaches the goroutines and locks"
+low_section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
+
 side_section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 side_section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 side_section long chaos 'real nodes that are killed, frozen and restarted'
