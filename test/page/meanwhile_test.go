@@ -188,7 +188,7 @@ func TestErrorsOutlastTheirRow(t *testing.T) {
 		s.withElement(openForm+".querySelector('input:enabled')", "x.value += '1'; x.dispatchEvent(new Event('input'))")
 		apiRequest(t, s.node, "DELETE", c[2], nil)
 		s.submit()
-		s.waitForText("Nothing was saved: what the form would change does not exist any more.")
+		s.waitUntil(query(".orphan") + "?.innerText.includes('does not exist any more')")
 		s.captureState("gone-" + strings.Split(c[2], "/")[0])
 		s.click("Dismiss")
 		s.waitUntil("!" + query(".orphan"))
