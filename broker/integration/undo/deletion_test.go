@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -311,23 +312,35 @@ func TestUndoOfAVHostCanExpireAfterOneDestinationIsDeleted(t *testing.T) {
 
 func TestUndoneQueuesShareEntries(t *testing.T) {
 	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
-		const queues = 200
+		const queues, prefix = 200, "undone-"
 		fillVHost(t, h)
 		s := h.Nodes[0].ConnectAs(t, "ann", "v")
 		for i := range queues {
-			s.MustDeclare(t, mq.QueueDeclare{Name: fmt.Sprint(i), Durable: true})
-			s.PublishNumbers(t, fmt.Sprint(i), 1)
+			s.MustDeclare(t, mq.QueueDeclare{Name: fmt.Sprint(prefix, i), Durable: true})
+			s.PublishNumbers(t, fmt.Sprint(prefix, i), 1)
 		}
 		h.Administer(meta.VHostDelete{Name: "v"})
 		brokertest.AdvanceTime(time.Second)
 
 		h.SetCommitDelay(1, time.Millisecond)
 		h.SetCommitDelay(2, time.Millisecond)
-		applied := func() uint64 { return h.Nodes[0].Shard(1).Applied() + h.Nodes[0].Shard(2).Applied() }
-		before := applied()
+		before := countEntriesWith(h, prefix)
 		h.Nodes[1].MustUndo(t, h.Nodes[0].OnlyEntry(t, trash.DeletedVHost, queues+10), trash.UndoOptions{})
-		if entries := applied() - before; entries >= queues/2 {
+		if entries := countEntriesWith(h, prefix) - before; entries == 0 || entries >= queues/2 {
 			t.Errorf("%d entries for %d queues", entries, queues)
 		}
 	})
+}
+
+func countEntriesWith(h *brokertest.Cluster, text string) (count int) {
+	for _, log := range []*brokertest.Log{h.Groups[1], h.Groups[2]} {
+		log.Mu.Lock()
+		for _, entry := range log.Entries {
+			if bytes.Contains(entry.Data, []byte(text)) {
+				count++
+			}
+		}
+		log.Mu.Unlock()
+	}
+	return count
 }
