@@ -39,10 +39,10 @@ declare -A group_of title_of niceness_of
 section() { names+=("$2") group_of[$2]=$1 title_of[$2]=$3; }
 
 # A group can have three more sequences of sections. Each runs beside the sections that are registered after its first.
-# side_section adds to the one with ordinary priority. low_section yields to real nodes, but still gets enough CPU time
-# for the timeouts of unit tests. background_section only computes, and so uses the CPU time that the others leave.
+# side_section adds to the one with ordinary priority. low_section yields a little to real nodes; with a lower priority,
+# its unit tests would time out. background_section only computes, and so uses the CPU time that the others leave.
 side_section() { section "$@" && niceness_of[$2]=0; }
-low_section() { section "$@" && niceness_of[$2]=7; }
+low_section() { section "$@" && niceness_of[$2]=2; }
 background_section() { section "$@" && niceness_of[$2]=19; }
 
 # shellcheck source=test/sections.sh
