@@ -88,14 +88,14 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 			} else {
 				out, exit, errText = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, outputFlag}, splitWords(samples[c.Name])...)...)
 			}
-			if exit != 0 || !containsOnlyData(&c, outputFlag, out) {
+			if exit != 0 || !containsOnlyData(&c, samples[c.Name], outputFlag, out) {
 				t.Errorf("%s %s: exit %d, %s%s", c.Name, outputFlag, exit, out, errText)
 			}
 		}
 	}
 }
 
-func containsOnlyData(c *command.Command, outputFlag, out string) bool {
+func containsOnlyData(c *command.Command, sample, outputFlag, out string) bool {
 	if outputFlag == "--formatter=json" {
 		return json.Valid([]byte(out))
 	}
@@ -104,7 +104,12 @@ func containsOnlyData(c *command.Command, outputFlag, out string) bool {
 			return false
 		}
 	}
-	return !strings.Contains(out, "...\n") && (c.Done == nil || !strings.Contains(out, c.Done(&command.Line{Program: "rabbitmqctl"})))
+
+	done := ""
+	if c.Done != nil {
+		done = c.Done(&command.Line{Program: "rabbitmqctl", Args: splitWords(sample)})
+	}
+	return !strings.Contains(out, "...\n") && (done == "" || !strings.Contains(out, done))
 }
 
 func TestFileExportToStdout(t *testing.T) {

@@ -227,6 +227,7 @@ func runWorkload(t *testing.T, n *nodetest.Node, round int, observe func()) {
 		"held": nil, "got": nil, "auto": nil, "gone": nil, "expired": {"x-message-ttl": 0}, "short": {"x-max-length": 1},
 		"failing": {"x-queue-type": "quorum", "x-delivery-limit": 0, "x-dead-letter-exchange": "amq.fanout"}, "rejected": deadLetterArgs,
 		"limited": {"x-queue-type": "quorum", "x-delivery-limit": 5},
+		"retried": {"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": 600_000},
 	}
 	for name, args := range queues {
 		_, err = ch.QueueDeclare(name, true, false, false, false, args)
@@ -237,6 +238,8 @@ func runWorkload(t *testing.T, n *nodetest.Node, round int, observe func()) {
 	}
 	check(ch.Publish("amq.direct", "", true, false, amqp091.Publishing{}))
 	check(ch.Publish("amq.direct", "", false, false, amqp091.Publishing{}))
+	inAnHour := amqp091.Table{"x-opt-delivery-time": time.Now().Add(time.Hour).UnixMilli()}
+	check(ch.Publish("", "retried", false, false, amqp091.Publishing{Headers: inAnHour}))
 	nodetest.Publish(t, ch, "got", "last")
 	_, err = ch.Consume("auto", "auto", true, false, false, false, nil)
 	check(err)
@@ -245,7 +248,7 @@ func runWorkload(t *testing.T, n *nodetest.Node, round int, observe func()) {
 	check((<-deliveries).Nack(false, true))
 	check((<-deliveries).Ack(false))
 	nodetest.GetBody(t, ch, "got")
-	for name, requeue := range map[string]bool{"rejected": false, "failing": true} {
+	for name, requeue := range map[string]bool{"rejected": false, "failing": true, "retried": true} {
 		d, _, err := ch.Get(name, false)
 		check(err)
 		check(d.Reject(requeue))
