@@ -175,12 +175,13 @@ func TestErrorsOutlastTheirRow(t *testing.T) {
 	s := openShop(t)
 	s.pauseUpdates()
 
-	for _, c := range [][3]string{
-		{"#/policies", "short", "policies/shop/short"},
-		{"#/limits", "channels", "user-limits/eve/max-channels"},
-		{"#/links", "feed", "parameters/shovel/shop/feed"},
-		{"#/users/eve", "amq.topic", "topic-permissions/shop/eve"},
-		{"#/users/eve", "shop", "permissions/shop/eve"},
+	const unsaved = "Nothing was saved: what the form would change does not exist any more."
+	for _, c := range [][4]string{
+		{"#/policies", "short", "policies/shop/short", unsaved},
+		{"#/limits", "channels", "user-limits/eve/max-channels", "The limit max-channels of user 'eve' does not exist any more."},
+		{"#/links", "feed", "parameters/shovel/shop/feed", unsaved},
+		{"#/users/eve", "amq.topic", "topic-permissions/shop/eve", unsaved},
+		{"#/users/eve", "shop", "permissions/shop/eve", unsaved},
 	} {
 		s.visit(c[0])
 		s.clickInRow(c[1], "Edit")
@@ -188,7 +189,7 @@ func TestErrorsOutlastTheirRow(t *testing.T) {
 		s.withElement(openForm+".querySelector('input:enabled')", "x.value += '1'; x.dispatchEvent(new Event('input'))")
 		apiRequest(t, s.node, "DELETE", c[2], nil)
 		s.submit()
-		s.waitUntil(query(".orphan") + "?.innerText.includes('does not exist any more')")
+		s.waitForText(c[3])
 		s.captureState("gone-" + strings.Split(c[2], "/")[0])
 		s.click("Dismiss")
 		s.waitUntil("!" + query(".orphan"))

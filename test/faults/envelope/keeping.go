@@ -76,13 +76,3 @@ func (l Load) recallCost() time.Duration {
 	}
 	return l.estimatedCost() + l.hotKeyCost()
 }
-
-// purgeCost is the CPU time that purges may add to estimatedCost. Like a declaration, each one changes the metadata.
-func (l Load) purgeCost() time.Duration {
-	if l.Event != eventPurge {
-		return 0
-	}
-
-	const purge = 500 * time.Microsecond
-	return time.Duration(l.Queues*l.Nodes) * purge
-}

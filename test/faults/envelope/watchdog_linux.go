@@ -81,7 +81,7 @@ func (r *run) watchProgress() {
 		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
 		total := time.Duration(r.cpu.Add(int64(used)))
 		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost() + r.load.recallCost()
-		expected += r.load.changeCost() + r.load.purgeCost() + time.Duration(r.redeclarations.Load())*redeclarationCost
+		expected += r.load.changeCost() + time.Duration(r.redeclarations.Load())*redeclarationCost
 		hasEstimate := r.load.drive == "" && !r.load.isRunaway() && !r.load.givesWay()
 		if hasEstimate && total > cpuFactor*expected+cpuSlack+idle {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), expected.Seconds())
