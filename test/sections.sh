@@ -22,8 +22,9 @@ section ci promises "the manual's links, commands, excerpts and access rules"
 section ci simulate 'the model checker: the stored schedules, and that a seed repeats'
 section ci race 'a sample of the unit tests, with the race detector'
 
-# Both ordinary sequences end with the sections that need free CPUs. Only the first installs programs, because the
-# installers cannot run twice at once.
+# The sequences end with the sections that need free CPUs. The long unit tests double the CPU time of the nodes beside
+# them, which "keeping" measures, so it follows them. Only the first sequence installs programs, because the installers
+# cannot run twice at once.
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
 background_section long chart "the Helm chart, with several sets of values and Kubernetes' schemas"
 background_section long vulnerabilities 'govulncheck'
@@ -32,6 +33,7 @@ background_section long seeds 'the model checker: over a thousand seeds, and som
 low_section long races 'all unit tests with the race detector'
 low_section long racereach "CI's sample for the race detector reaches the goroutines and locks"
 low_section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
+low_section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
 
 side_section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 side_section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
@@ -42,7 +44,6 @@ side_section long jobs 'five million jobs of one key, a million scheduled ones, 
 side_section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 side_section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 side_section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
-side_section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
 
 section long upgrades 'more rolling upgrades, refusals of older releases, and a kill at each write of a migration (needs strace)'
 section long recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
