@@ -13,6 +13,17 @@ import (
 // peer.ResponseTimeout.
 var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the group's leader does not respond")
 
+// AwaitSpace waits as Enqueue would for a full outbox, and reports whether it has done so with success.
+func (b *Sender) AwaitSpace(ctx context.Context, w Waiter) (hasWaited bool) {
+	if !b.atLimit.Load() && !b.memory.Account.Full() {
+		return false
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.isFull() && b.awaitCapacity(ctx, w) == nil && !b.ended
+}
+
 // awaitCapacity blocks while the outbox is full. It first sends the current batch, so that it never waits for
 // data that only this caller would send. A publisher with confirms times out together with the earlier
 // waiters. A publisher without confirms cannot be nacked, so it keeps waiting. Runs with mu held.

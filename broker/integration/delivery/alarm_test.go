@@ -18,6 +18,7 @@ import (
 	"warren/broker/peer/peertest"
 	"warren/internal/fields"
 	"warren/internal/testwait"
+	"warren/internal/tuning"
 	"warren/internal/wallclock"
 	"warren/mq"
 )
@@ -196,6 +197,54 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		n.SetAlarm(mq.Alarm{})
 		if o := <-outcome; o != mq.Pending {
 			t.Errorf("outcome after the alarm = %v, want Pending", o)
+		}
+	})
+}
+
+func TestAlarmStopsPublishersThatWaitForSpace(t *testing.T) {
+	brokertest.WithLimits(t, tuning.Limits{OutboxBytes: 1}, func(t *testing.T, h *brokertest.Cluster) {
+		const crowd = 20
+		home := h.Nodes[1]
+		s := home.Connect(t)
+		s.MustDeclare(t, brokertest.DurableQueue)
+
+		stalled, unblock := h.StallProposals(h.GroupOf("q"))
+		s.MustPublish(t, "q", "it fills the outbox", brokertest.NewConfirms(), 1)
+		s.Flush()
+		<-stalled
+		for range crowd {
+			home.Connect(t).PublishAsync(t.Context(), "q")
+		}
+		brokertest.AdvanceTime(100 * time.Millisecond)
+
+		home.SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
+		unblock()
+		brokertest.AdvanceTime(time.Second)
+		s.WantReady(t, "q", 1)
+
+		home.SetAlarm(mq.Alarm{})
+		brokertest.AdvanceTime(time.Second)
+		s.WantReady(t, "q", 1+crowd)
+	})
+}
+
+// A stopping node lets a limited number of messages through an alarm.
+func TestMessageIsLetThroughAnAlarmOnlyOnce(t *testing.T) {
+	brokertest.WithLimits(t, tuning.Limits{OutboxBytes: 1}, func(t *testing.T, h *brokertest.Cluster) {
+		s := h.Nodes[1].Connect(t)
+		s.MustDeclare(t, brokertest.DurableQueue)
+		s.MustPublish(t, "q", "it fills the outbox", brokertest.NewConfirms(), 1)
+		h.Nodes[1].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
+		h.SetCommitDelay(h.GroupOf("q"), 100*time.Millisecond)
+
+		passes := 0
+		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}
+		_, err := s.PublishWith(t.Context(), p, func(context.Context, func(context.Context) error) error {
+			passes++
+			return nil
+		})
+		if err != nil || passes != 1 {
+			t.Errorf("it was let through %d times (%v)", passes, err)
 		}
 	})
 }
