@@ -42,7 +42,7 @@ type Backups interface {
 }
 
 const (
-	// backupsMax limits the concurrent backup and restore requests.
+	// backupsMax limits the concurrent backups and restores. Each has requests of at most backup.PieceBytes in weight.
 	backupsMax = 4
 	// backupStallTimeout is how long the client may stop reading a backup.
 	backupStallTimeout = 5 * time.Minute
@@ -71,13 +71,14 @@ func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Reque
 			writeUnauthorized(w, r, "Not administrator user")
 			return
 		}
-		select {
-		case s.backupSlots <- struct{}{}:
-			defer func() { <-s.backupSlots }()
-		default:
+
+		weight := weightOf(r)
+		if !s.backupWeights.TryAcquire(weight) {
 			writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "%d backups or restores are already running on this node; wait for one to finish", backupsMax))
 			return
 		}
+		defer s.backupWeights.Release(weight)
+
 		if !s.source.Metadata.View().Initialized() {
 			writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 			return
@@ -86,6 +87,14 @@ func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Reque
 			serve(w, r, o)
 		}
 	})
+}
+
+// weightOf counts a backup, and a body of unknown size, as a whole piece.
+func weightOf(r *http.Request) int64 {
+	if r.ContentLength < 0 || r.URL.Path == api.BackupPath {
+		return backup.PieceBytes
+	}
+	return backup.Weight(r.ContentLength)
 }
 
 // serveBackup streams a backup. On failure it aborts the connection.

@@ -64,6 +64,15 @@ func nodeWithMessages() *managementtest.Node {
 	return n
 }
 
+// byQueue returns the messages of each queue in their order. Queues are restored concurrently.
+func byQueue(n *managementtest.Node) map[mq.QueueID][]mq.Stored {
+	queues := map[mq.QueueID][]mq.Stored{}
+	for _, m := range n.StoredMessages {
+		queues[m.Queue] = append(queues[m.Queue], m.Message)
+	}
+	return queues
+}
+
 func TestBackupRestoreRoundTrip(t *testing.T) {
 	n, dir := nodeWithMessages(), t.TempDir()
 	file := filepath.Join(dir, "x")
@@ -72,7 +81,7 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 	}
 	target := nodeWithMessages()
 	target.StoredMessages = nil
-	if out, err := runCtl(t, target, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(target.StoredMessages, n.StoredMessages) {
+	if out, err := runCtl(t, target, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(byQueue(target), byQueue(n)) {
 		t.Errorf("%q, %v: got %v, want %v", out, err, target.StoredMessages, n.StoredMessages)
 	}
 	target.StoredMessages = nil

@@ -14,10 +14,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"warren/internal/socket"
 	"warren/internal/typed"
 	"warren/management/amount"
 	"warren/management/api"
+	"warren/management/backup"
 	"warren/management/budget"
 	"warren/management/command"
 	"warren/management/diagnosis"
@@ -36,12 +39,12 @@ const (
 type Server struct {
 	source            Source
 	handler           http.Handler
-	statusSlots       chan struct{} // semaphore for status requests
-	controlSlots      chan struct{} // semaphore for commands
-	localControlSlots chan struct{} // semaphore for the local CLI, which slow remote operators must not block
-	backupSlots       chan struct{} // semaphore for backups and restores
-	feedSlots         chan struct{} // semaphore for the requests of standbys
-	bodyBudget        budget.Budget // shared by the API and commands
+	statusSlots       chan struct{}       // semaphore for status requests
+	controlSlots      chan struct{}       // semaphore for commands
+	localControlSlots chan struct{}       // semaphore for the local CLI, which slow remote operators must not block
+	backupWeights     *semaphore.Weighted // of the requests of backups and restores
+	feedSlots         chan struct{}       // semaphore for the requests of standbys
+	bodyBudget        budget.Budget       // shared by the API and commands
 	log               *slog.Logger
 	// proxyWarningOnce ensures that the login of a loopback user through a proxy is logged only once.
 	proxyWarningOnce sync.Once
@@ -75,7 +78,7 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 		statusSlots:       make(chan struct{}, statusRequestsMax),
 		controlSlots:      make(chan struct{}, controlRequestsMax),
 		localControlSlots: make(chan struct{}, controlRequestsMax),
-		backupSlots:       make(chan struct{}, backupsMax),
+		backupWeights:     semaphore.NewWeighted(backupsMax * backup.PieceBytes),
 		feedSlots:         make(chan struct{}, feedRequestsMax),
 	}
 	s.bodyBudget.LowOnMemory = source.API.Backstop.Engaged

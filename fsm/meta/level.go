@@ -22,6 +22,8 @@ const (
 	levelGivenUp        = 30 // the trash keeps what the broker gives up, and is on unless it was turned off
 	levelUsedNames      = 30 // the names of deleted users are recorded; an older standby could not copy that
 	levelAllCompared    = 30 // a redeclaration compares each argument that has an effect
+	LevelUnloggedNames  = 30 // an unlogged queue may have a generated name with any prefix
+	LevelSequences      = 30 // the log has the operation Sequence
 	LevelConditions     = 30 // the log has the operation IfVersion
 	LevelSessionIDs     = 30 // the sessions of the web UI have IDs, by which a logout ends them
 	LevelUndoneFirst    = 30 // messages have the flag queue.Undone
@@ -31,6 +33,7 @@ const (
 	LevelRoom           = 30 // nodes tell each other how much room their disks have
 	LevelSchedules      = 30 // queues store scheduled messages
 	LevelByHeader       = 30 // leaders select and count messages by a header, and replay a selection
+	LevelManyQueues     = 30 // restores and searches work on many queues at once
 	LevelProgress       = 30 // homes tell leaders that a job is still running
 )
 

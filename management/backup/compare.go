@@ -26,13 +26,15 @@ type Answer struct {
 	Fork    []byte     `json:"fork,omitempty"`    // of the promotion that replaced the backup's cluster
 	Names   fork.Names `json:"names,omitempty"`   // what exists now; only with Fork
 	Held    []bool     `json:"held,omitempty"`
+	// Concurrent is set if all nodes limit the Weight of the requests in progress, and not their number.
+	Concurrent bool `json:"concurrent,omitempty"`
 
 	Undone fork.UndonePage `json:"undone,omitzero"`
 }
 
 // Relate answers a Question without Messages.
 func Relate(v *meta.View, q *Question) Answer {
-	a := Answer{Related: q.Cluster == v.OriginID()}
+	a := Answer{Related: q.Cluster == v.OriginID(), Concurrent: v.Level() >= meta.LevelManyQueues}
 	if !a.Related {
 		return a
 	}

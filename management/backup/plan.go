@@ -26,7 +26,7 @@ const (
 // ErrNoFork means that a rescue is impossible.
 var ErrNoFork = errors.New("this cluster has no record of a promotion that replaced the backup's cluster")
 
-// Post sends a request to the cluster that is being restored, and returns the response.
+// Post sends a request to the cluster that is being restored, and returns the response. It is called concurrently.
 type Post func(path string, body []byte) ([]byte, error)
 
 // Plan decides which parts of a backup a cluster needs. In doubt, it restores a message.
@@ -35,10 +35,11 @@ type Plan struct {
 	Fork    *fork.Fork // nil unless this is a rescue
 	Skipped Skipped
 
-	mode     Mode
-	contents *Contents
-	post     Post
-	existing fork.Names
+	mode         Mode
+	contents     *Contents
+	post         Post
+	existing     fork.Names
+	isConcurrent bool // see Answer
 }
 
 // Skipped counts the messages that EachPiece has left out.
@@ -58,7 +59,7 @@ func NewPlan(c *Contents, mode Mode, post Post) (_ *Plan, err error) {
 	if post != nil {
 		answer, err = p.ask(Question{Cluster: c.Source.Cluster, History: c.Source.History})
 	}
-	p.Related, p.existing = answer.Related, answer.Names
+	p.Related, p.existing, p.isConcurrent = answer.Related, answer.Names, answer.Concurrent
 	switch {
 	case err != nil:
 		return nil, err

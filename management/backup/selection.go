@@ -2,11 +2,13 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"warren/fsm/fork"
 	"warren/mq"
@@ -35,30 +37,45 @@ func (c *candidate) waitsInItsQueue() bool {
 	return c.Origin != nil && c.Origin.Stamp != 0 && c.Message != nil && c.Message.DeadLetter != nil
 }
 
-// selection is one pass over a backup.
+// run is what follows one record of a queue.
+type run struct {
+	queue      *Queue
+	recurs     bool           // the queue has had an earlier record
+	firstChunk fork.Message   // of the stream, after the fork
+	undone     undoneMessages // nil until a batch needs them
+}
+
+// selection is one pass over a backup. It collects the candidates of each run in batches.
 type selection struct {
 	*Plan
-	send func(*Queue, *Piece) (accepted bool, err error)
+	send    func(*Queue, *Piece) (accepted bool, err error)
+	batches *batches
 
-	queue      *Queue       // nil if its messages are not wanted
-	recurs     bool         // the queue has had an earlier record
-	firstChunk fork.Message // of the stream, after the fork
+	run        *run // nil if its messages are not wanted
 	candidates []candidate
 	bytes      int
-	undone     undoneMessages // of the queue; nil until they are needed
 	seen       map[uint64]bool
-	// A queue can have several records. If a later one were accepted, a repeated restore would skip the refused one.
+	lastKind   QueueKind // of the last batch
+
+	mu sync.Mutex // also guards the counts of Skipped that batches change
+	// A queue can have several batches. If a later one were accepted, a repeated restore would skip the refused one.
 	refused map[uint64]bool
 }
 
-// EachPiece reads the backup again, and calls send with the messages that the selected queues need, in order. A queue
-// gets no more pieces after one that it has not accepted.
+// EachPiece reads the backup again, and calls send with the messages that the selected queues need. The calls for one
+// queue are in order, and end with a piece that it has not accepted. Those for different queues are concurrent.
 func (p *Plan) EachPiece(file io.Reader, isSelected func(*Queue) bool, send func(*Queue, *Piece) (accepted bool, err error)) error {
-	s := selection{Plan: p, send: send, seen: map[uint64]bool{}, refused: map[uint64]bool{}}
+	s := &selection{Plan: p, send: send, batches: newBatches(), seen: map[uint64]bool{}, refused: map[uint64]bool{}}
+	readErr := s.read(file, isSelected)
+	return cmp.Or(s.batches.wait(), readErr)
+}
+
+func (s *selection) read(file io.Reader, isSelected func(*Queue) bool) error {
 	in, err := NewReader(file)
-	if err == nil && in.Header != p.contents.Header {
+	if err == nil && in.Header != s.contents.Header {
 		return errors.New("the backup file was replaced during the restore")
 	}
+
 	for err == nil {
 		var x Record
 		x, err = in.Next()
@@ -69,7 +86,7 @@ func (p *Plan) EachPiece(file io.Reader, isSelected func(*Queue) bool, send func
 			return fmt.Errorf("the backup file changed during the restore: %w", err)
 		case x.Queue != nil:
 			err = s.beginQueue(x.Queue, isSelected)
-		case s.queue != nil:
+		case s.run != nil:
 			err = s.add(x)
 		}
 	}
@@ -80,12 +97,13 @@ func (s *selection) beginQueue(q *Queue, isSelected func(*Queue) bool) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.queue, s.recurs, s.firstChunk = nil, s.seen[q.ID], fork.Message{}
-	s.undone = nil
-	s.seen[q.ID] = true
-	if !isSelected(q) || s.refused[q.ID] {
+
+	next := &run{queue: q, recurs: s.seen[q.ID]}
+	s.run, s.seen[q.ID] = nil, true
+	if !isSelected(q) {
 		return nil
 	}
+
 	// An ordinary restore keeps a stream's offsets, so it takes all of the stream or nothing.
 	if last, ok := s.contents.lastChunks[q.ID]; ok && s.Related && s.Fork == nil {
 		held, err := s.holds([]fork.Message{s.contents.firstChunks[q.ID], last})
@@ -101,7 +119,7 @@ func (s *selection) beginQueue(q *Queue, isSelected func(*Queue) bool) error {
 			return nil
 		}
 	}
-	s.queue = q
+	s.run = next
 	return nil
 }
 
@@ -136,7 +154,7 @@ func (s *selection) add(x Record) error {
 }
 
 func (s *selection) identify(x Record) fork.Message {
-	id := mq.QueueID(s.queue.ID)
+	id := mq.QueueID(s.run.queue.ID)
 	switch {
 	case !s.Related:
 	case x.Origin != nil:
@@ -154,14 +172,14 @@ func (s *selection) needsRescue(c *candidate) bool {
 	switch {
 	case c.count() == 0: // stored offsets and publishing IDs describe the former primary's stream
 	case s.hasReliableIdentity(c) && s.Fork.Had(c.identity):
-		if s.queue.Kind != KindMQTT {
+		if s.run.queue.Kind != KindMQTT {
 			s.Skipped.Copied += c.count()
 		}
-	case s.wasDeleted(s.queue):
-		if indexOf(s.Skipped.Deleted, s.queue) < 0 {
-			s.Skipped.Deleted = append(s.Skipped.Deleted, *s.queue)
+	case s.wasDeleted(s.run.queue):
+		if indexOf(s.Skipped.Deleted, s.run.queue) < 0 {
+			s.Skipped.Deleted = append(s.Skipped.Deleted, *s.run.queue)
 		}
-		s.Skipped.Deleted[indexOf(s.Skipped.Deleted, s.queue)].Messages += uint64(c.count())
+		s.Skipped.Deleted[indexOf(s.Skipped.Deleted, s.run.queue)].Messages += uint64(c.count())
 	default:
 		return true
 	}
@@ -175,7 +193,7 @@ func (s *selection) hasReliableIdentity(c *candidate) bool {
 		return true
 	}
 	wasRecovered := source.History != "" && source.History != s.Fork.History
-	lacksOrigin := source.HasOnlyPositions() && (s.recurs || c.Message.DeadLetter != nil)
+	lacksOrigin := source.HasOnlyPositions() && (s.run.recurs || c.Message.DeadLetter != nil)
 	return !wasRecovered && !lacksOrigin
 }
 
@@ -188,10 +206,10 @@ func (s *selection) rescueSeries(c *candidate) [IDBytes]byte {
 		name = fork.Message{Queue: c.identity.Queue, Stamp: c.identity.Stamp}.AppendTo(nil)
 	case c.Origin != nil:
 	case c.Part != nil:
-		if s.firstChunk.Seq == 0 {
-			s.firstChunk = c.identity
+		if s.run.firstChunk.Seq == 0 {
+			s.run.firstChunk = c.identity
 		}
-		name = s.firstChunk.AppendTo(nil)
+		name = s.run.firstChunk.AppendTo(nil)
 	case c.identity.Stamp != 0:
 		name = fork.Message{Stamp: c.identity.Stamp}.AppendTo(nil)
 	}
@@ -199,29 +217,60 @@ func (s *selection) rescueSeries(c *candidate) [IDBytes]byte {
 	return [IDBytes]byte(sum[:])
 }
 
+// flush starts to restore the candidates.
+//
+// A queue skips all positions below the last that it has restored, so its batches must not overlap. They do not, because
+// only the last batch of a run is smaller than a piece, and a further run of the queue counts as a whole one. So does a
+// change of kind: a stream must be complete before a dead letter of the backup reaches it.
 func (s *selection) flush() error {
-	needed, err := s.withoutHeld(s.candidates)
+	r, candidates, weight := s.run, s.candidates, Weight(int64(s.bytes))
 	s.candidates, s.bytes = nil, 0
-	for err == nil && len(needed) > 0 {
-		var piece *Piece
-		var accepted bool
-		piece, needed = s.cutPiece(needed)
-		accepted, err = s.send(s.queue, piece)
-		if !accepted {
-			s.refused[s.queue.ID] = true
-			s.queue = nil
-			break
-		}
+	if len(candidates) == 0 {
+		return nil
 	}
+
+	isIndependent := r.queue.Kind == s.lastKind && r.queue.Kind.IsQueueOrStream() && !r.recurs
+	if !isIndependent || !s.isConcurrent {
+		weight = PieceBytes
+	}
+	s.lastKind = r.queue.Kind
+	return s.batches.start(weight, func() error { return s.restoreBatch(r, candidates) })
+}
+
+func (s *selection) restoreBatch(r *run, candidates []candidate) error {
+	s.mu.Lock()
+	accepted := !s.refused[r.queue.ID]
+	s.mu.Unlock()
+	if !accepted {
+		return nil
+	}
+
+	needed, err := s.withoutHeld(r, candidates)
+	for err == nil && accepted && len(needed) > 0 {
+		var piece *Piece
+		piece, needed = s.cutPiece(r.queue, needed)
+		accepted, err = s.send(r.queue, piece)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refused[r.queue.ID] = !accepted
 	return err
 }
 
-func (s *selection) withoutHeld(all []candidate) (needed []candidate, _ error) {
-	if len(all) == 0 || !s.Related {
+// count adds to one of the counts of Skipped.
+func (s *selection) count(skipped *int, n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	*skipped += n
+}
+
+func (s *selection) withoutHeld(r *run, all []candidate) (needed []candidate, _ error) {
+	if !s.Related {
 		return all, nil
 	}
-	keepsOffsets := s.queue.Kind == KindStream && s.Fork == nil
-	if keepsOffsets || s.queue.Kind == KindMQTT { // an MQTT record is skipped by its key
+	keepsOffsets := r.queue.Kind == KindStream && s.Fork == nil
+	if keepsOffsets || r.queue.Kind == KindMQTT { // an MQTT record is skipped by its key
 		return all, nil
 	}
 	identities := make([]fork.Message, len(all))
@@ -234,19 +283,19 @@ func (s *selection) withoutHeld(all []candidate) (needed []candidate, _ error) {
 	}
 	for i := range all {
 		if held[i] {
-			s.Skipped.Present += all[i].count()
+			s.count(&s.Skipped.Present, all[i].count())
 		} else {
 			needed = append(needed, all[i])
 		}
 	}
-	return s.withoutUndone(needed)
+	return s.withoutUndone(r, needed)
 }
 
 // cutPiece takes the first candidates that have one series, and no gap if they are parts.
-func (s *selection) cutPiece(all []candidate) (_ *Piece, rest []candidate) {
+func (s *selection) cutPiece(q *Queue, all []candidate) (_ *Piece, rest []candidate) {
 	header := s.contents.Header
 	header.ID = all[0].series
-	piece := NewPiece(&header, s.queue)
+	piece := NewPiece(&header, q)
 	for i, c := range all {
 		switch {
 		case c.series != header.ID:

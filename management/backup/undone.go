@@ -60,20 +60,20 @@ func (p *Plan) listUndone(q *Queue) (undoneMessages, error) {
 }
 
 // withoutUndone leaves out the candidates that an undo has brought back to their queue.
-func (s *selection) withoutUndone(all []candidate) (needed []candidate, err error) {
-	if len(all) == 0 || s.queue.Kind != KindQueue || s.mode == Everything {
+func (s *selection) withoutUndone(r *run, all []candidate) (needed []candidate, err error) {
+	if len(all) == 0 || r.queue.Kind != KindQueue || s.mode == Everything {
 		return all, nil
 	}
 
-	if s.undone == nil {
-		if s.undone, err = s.listUndone(s.queue); err != nil {
+	if r.undone == nil {
+		if r.undone, err = s.listUndone(r.queue); err != nil {
 			return nil, err
 		}
 	}
 
 	for _, c := range all {
-		if s.undone.take(c.Message.Content) {
-			s.Skipped.Undone++
+		if r.undone.take(c.Message.Content) {
+			s.count(&s.Skipped.Undone, 1)
 		} else {
 			needed = append(needed, c)
 		}

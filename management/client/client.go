@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -46,6 +47,8 @@ type Nodes struct {
 	Tunneled bool
 	// Resolve, if set, is called before each request, and returns the client that sends it.
 	Resolve func() (*Nodes, error)
+
+	pool *http.Transport // nil if each request has its own connection
 }
 
 func (n *Nodes) resolved() (*Nodes, error) {
@@ -324,12 +327,8 @@ func (n *Nodes) openOne(ctx context.Context, node Node, method, path string, bod
 	} else if node.Secret != "" {
 		req.Header.Set("Authorization", "Bearer "+node.Secret)
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	if n.Dialer != nil {
-		transport.DialContext = n.Dialer.DialContext
-	}
 	client := http.Client{
-		Transport:     transport,
+		Transport:     cmp.Or(n.pool, n.newTransport(0)),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // do not send the secret to another host
 	}
 	resp, err := client.Do(req)

@@ -35,7 +35,7 @@ func (n *Nodes) openVerified(ctx context.Context, node Node, method, path string
 // checkIdentity sends an empty command with the node's secret. Nodes of all versions check the secret first, and
 // then reject the command with an exit code, even while they start.
 func (n *Nodes) checkIdentity(ctx context.Context, node Node) error {
-	withoutLogin := Nodes{Dialer: n.Dialer}
+	withoutLogin := Nodes{Dialer: n.Dialer, pool: n.pool}
 	response, err := withoutLogin.openOne(ctx, node, http.MethodPost, api.ControlPath, []byte("{}"))
 	if err == nil {
 		response.Close()

@@ -15,16 +15,10 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
-	"warren/management/command/output"
 	"warren/management/definitions"
 )
 
 const (
-	// restoreRetryTimeout is how long a restore retries a failing node.
-	restoreRetryTimeout  = time.Minute
-	restoreRetryInterval = time.Second
-	// restoreQuietWait is how long it does so without saying why. An election, or freeing the log's space, takes less.
-	restoreQuietWait = 3 * time.Second
 	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
 	// ready. launchTimeout is short, because a wrong --data-dir is indistinguishable from a node that has not
 	// started yet.
@@ -91,7 +85,14 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := l.awaitStartingNode(ctx); err != nil {
 		return err
 	}
-	r := restore{line: l, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
+	nodes, closeConnections, err := l.Nodes.Pooled(backup.ConcurrentMax)
+	if err != nil {
+		return err
+	}
+	defer closeConnections()
+
+	r := restore{line: l, nodes: nodes, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
+	r.limited = map[string]limitRemovals{}
 	omitted := slices.DeleteFunc(contents.Omitted, func(q backup.Queue) bool { return !r.isSelected(&q) })
 	l.warnAboutOmitted(omitted)
 	if err := r.makePlan(ctx, contents); err != nil {
@@ -123,6 +124,10 @@ func restoreBackup(ctx context.Context, l *Line) error {
 // skippedError returns an error that lists the queues and streams whose messages were not restored, or nil if
 // there are none.
 func (r *restore) skippedError() error {
+	slices.Sort(r.missingQueues)
+	slices.Sort(r.conflicts)
+	slices.Sort(r.overLimit)
+
 	var lines []string
 	if len(r.missingQueues) > 0 {
 		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missingQueues...)
@@ -229,23 +234,13 @@ func openSeekable(l *Line) (f *os.File, cleanup func(), err error) {
 
 // restore is the state of one restore command.
 type restore struct {
-	line                     *Line
-	plan                     *backup.Plan
-	allVHosts                bool // if false, the named queues of one vhost are restored, or all its queues if none are named
-	queueNames               []string
-	sentCount, enqueuedCount int
-	mqttSent, mqttAdded      int // sessions, inbound QoS 2 messages and retained messages
-	missingQueues            []string
-	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
-	overLimit                []string // queues whose length limits would drop messages, with the reasons
-	limited                  []limitedQueue
-}
+	line       *Line
+	nodes      *client.Nodes // for the requests about messages
+	plan       *backup.Plan
+	allVHosts  bool // if false, the named queues of one vhost are restored, or all its queues if none are named
+	queueNames []string
 
-// limitedQueue counts what the length limit of a queue has removed during the restore.
-type limitedQueue struct {
-	name                  string
-	dropped, deadLettered uint64
-	isUncounted           bool // in at least one piece
+	restoreResults
 }
 
 // onlyVHost returns the selected vhost, or nil for all.
@@ -396,99 +391,6 @@ func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.P
 		occurrences[line]--
 		return len(pieces) > 1 && occurrences[line] > 0
 	}), nil
-}
-
-// sendMessages sends the messages of the selected queues one piece at a time, which preserves their order.
-func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
-	return asDataError(r.plan.EachPiece(src, r.isSelected, func(q *backup.Queue, p *backup.Piece) (bool, error) {
-		if r.line.Switch("dry-run") {
-			r.sentCount += p.Messages
-			return true, nil
-		}
-		return r.uploadPiece(ctx, q, p)
-	}))
-}
-
-// asDataError gives an exit code to an error that has none.
-func asDataError(err error) error {
-	if _, hasExit := errors.AsType[*client.Error](err); hasExit || err == nil {
-		return err
-	}
-	return client.Fail(api.ExitData, "%v", err)
-}
-
-// post retries a request while the node is unavailable. That is safe, because each message is enqueued at most once.
-func (r *restore) post(ctx context.Context, path string, body []byte) ([]byte, error) {
-	retry := time.NewTicker(restoreRetryInterval)
-	defer retry.Stop()
-	isAnnounced := false
-	for start := time.Now(); ; {
-		response, err := r.line.Nodes.Upload(ctx, path, body)
-		if err == nil || r.plan == nil { // without a plan, nothing has been changed
-			return response, err
-		}
-
-		var cliErr *client.Error
-		reason := strings.TrimPrefix(err.Error(), "Error:\n")
-		if !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(start) > restoreRetryTimeout {
-			return nil, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", reason, r.enqueuedCount)
-		}
-		if !isAnnounced && time.Since(start) >= restoreQuietWait {
-			r.line.warn("the restore waits for up to %.0f s: %s", restoreRetryTimeout.Seconds(), reason)
-			isAnnounced = true
-		}
-
-		select {
-		case <-retry.C:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// uploadPiece returns when the messages of a piece are in the queue. accepted is false if the queue is missing or
-// cannot accept the piece.
-func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
-	response, err := r.post(ctx, r.plan.UploadPath(r.line.Switch("force")), p.Bytes())
-	if err != nil {
-		return false, err
-	}
-	var result api.Restored
-	if err := json.Unmarshal(response, &result); err != nil {
-		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
-	}
-	if q.Kind == backup.KindMQTT && !result.Missing {
-		r.mqttSent, r.mqttAdded = r.mqttSent+p.Messages, r.mqttAdded+result.Entered
-		return true, nil
-	}
-	r.enqueuedCount += result.Entered
-	r.countLimitRemovals(q, &result)
-	switch {
-	case result.Missing:
-		r.missingQueues = append(r.missingQueues, q.String())
-	case result.OverLimit != "":
-		r.sentCount += result.Entered
-		r.overLimit = append(r.overLimit, q.Printable()+": "+output.Printable(result.OverLimit))
-	case result.Conflict != "":
-		r.sentCount, r.conflicts = r.sentCount+result.Entered, append(r.conflicts, q.String()+": "+result.Conflict)
-	default:
-		r.sentCount, accepted = r.sentCount+p.Messages, true
-	}
-	return accepted, nil
-}
-
-func (r *restore) countLimitRemovals(q *backup.Queue, result *api.Restored) {
-	if result.Dropped+result.DeadLettered == 0 && !result.Uncounted {
-		return
-	}
-
-	// The pieces of a queue are consecutive.
-	if len(r.limited) == 0 || r.limited[len(r.limited)-1].name != q.Printable() {
-		r.limited = append(r.limited, limitedQueue{name: q.Printable()})
-	}
-	last := &r.limited[len(r.limited)-1]
-	last.dropped += result.Dropped
-	last.deadLettered += result.DeadLettered
-	last.isUncounted = last.isUncounted || result.Uncounted
 }
 
 // restoreTopology imports the definitions of a backup. Optional further arguments select a vhost, and queues

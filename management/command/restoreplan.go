@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"warren/management/api"
 	"warren/management/backup"
@@ -129,16 +131,17 @@ func (r *restore) summarize() {
 func (r *restore) summarizeLimits() {
 	hasDropped := false
 	var uncounted []string
-	for _, q := range r.limited {
+	for _, name := range slices.Sorted(maps.Keys(r.limited)) {
+		q := r.limited[name]
 		if q.dropped > 0 {
-			r.line.Print.Summaryf("The length limit of %s has dropped %s.", q.name, formatCount(q.dropped, "message"))
+			r.line.Print.Summaryf("The length limit of %s has dropped %s.", name, formatCount(q.dropped, "message"))
 			hasDropped = true
 		}
 		if q.deadLettered > 0 {
-			r.line.Print.Summaryf("The length limit of %s has dead-lettered %s.", q.name, formatCount(q.deadLettered, "message"))
+			r.line.Print.Summaryf("The length limit of %s has dead-lettered %s.", name, formatCount(q.deadLettered, "message"))
 		}
 		if q.isUncounted {
-			uncounted = append(uncounted, q.name)
+			uncounted = append(uncounted, name)
 		}
 	}
 
