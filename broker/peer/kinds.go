@@ -55,4 +55,5 @@ const (
 	KindDiscard
 	KindScheduled
 	KindTally
+	KindSift
 )

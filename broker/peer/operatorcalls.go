@@ -32,11 +32,28 @@ var (
 
 // The requests of operators to the leader of a group.
 var (
+	// CallSift returns those of some queues that certainly have no message with a text. It needs meta.LevelManyQueues.
+	CallSift = remote.New(KindSift, (*Sift).layout, fields.Many(fields.Uint[mq.QueueID]))
 	// CallListWaiting lists the handovers of a vhost that wait for their destinations.
 	CallListWaiting = remote.New(KindListWaiting, fields.Text[string], (*WaitingList).layout)
 	// CallDropWaiting drops one slice of the handovers that wait for certain queues, and responds once that is committed.
 	CallDropWaiting = remote.New(KindDropWaiting, (*DropWaiting).layout, (*Dropped).layout)
 )
+
+// SiftMax is the most queues in one Sift.
+const SiftMax = 256
+
+// Sift is the request of CallSift. The leader reads as much as for one browse.Page, so the shortest queues come first.
+type Sift struct {
+	Search string // see browse.Query
+	Queues []mq.QueueID
+}
+
+func (s *Sift) layout(c *fields.Codec) {
+	c.Text(&s.Search)
+	c.Uints(&s.Queues)
+	c.Require(len(s.Queues) <= SiftMax)
+}
 
 // MoveMax is the most messages in one Move.
 const MoveMax = 256

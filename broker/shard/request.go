@@ -45,6 +45,7 @@ func (l *leader) addHandlers() {
 	t.Add(peer.CallUndelivered, l.ofGroup(conditions{}, l.undelivered.receiveArriving))
 	t.Add(peer.CallStep, l.ofGroup(conditions{}, l.relocator.serveStep))
 	t.Add(peer.CallListWaiting, l.ofGroup(conditions{isRead: true}, l.serveListWaiting))
+	t.Add(peer.CallSift, l.ofGroup(conditions{isRead: true}, l.serveSift))
 	t.Add(peer.CallDropWaiting, l.ofGroup(conditions{}, l.serveDropWaiting))
 
 	t.Add(peer.CallAttach, l.receiveAttach)

@@ -3,8 +3,10 @@ package managementtest
 import (
 	"context"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/timeline"
+	"warren/mq"
 )
 
 // Timeline returns the history of the node, which has only the changes in its metadata.
@@ -23,3 +25,5 @@ func (emptyHistory) SearchRecords(context.Context, timeline.RecordQuery) timelin
 func (emptyHistory) MayReadRecord(context.Context, api.Caller, string, string, string, string) error {
 	return nil
 }
+
+func (emptyHistory) Sift(context.Context, api.Caller, []*meta.Queue, string) []mq.QueueID { return nil }

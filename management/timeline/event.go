@@ -183,6 +183,8 @@ const RefusedPublish = "publish"
 // Messages reads queues with a caller's permissions.
 type Messages interface {
 	Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
+	// Sift returns some of the queues in which Browse would find nothing. It is fastest if the shortest come first.
+	Sift(ctx context.Context, caller api.Caller, queues []*meta.Queue, search string) (ruledOut []mq.QueueID)
 	// MayReadRecord returns an mq.Error unless the caller may know of the messages of a
 	// queue or an exchange, which need not exist any more.
 	MayReadRecord(ctx context.Context, caller api.Caller, vhost, objectType, name, routingKey string) error

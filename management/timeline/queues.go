@@ -19,12 +19,14 @@ import (
 const (
 	// queueSearchTime bounds the search of all queues, which have no index of IDs.
 	queueSearchTime = 10 * time.Second
+	// siftTime is the part of that for ruling out queues.
+	siftTime = 3 * time.Second
 	// exhaustiveMax is the number of queues up to which even those that the statistics show as empty are searched.
 	exhaustiveMax = 100
 )
 
 // searchQueues returns the matching messages in queues, and adds caveats to f for the places that may have more. It
-// reads one queue at a time, the shortest first.
+// reads the shortest queues first.
 func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Caller, query Search, f *Found) (found []Message, err error) {
 	if query.ID == "" || query.Exchange != "" || query.Before != (Cursor{}) {
 		return nil, nil
@@ -51,7 +53,7 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 		}
 	}
 
-	var keeping []*meta.Queue
+	var filled, keeping []*meta.Queue
 	for _, q := range queues {
 		_, transient := q.Group.Local()
 		switch {
@@ -61,12 +63,16 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 			unsearched = append(unsearched, q.Name)
 		default:
 			if depths[q.ID] > 0 || !q.Exclusive && len(queues) <= exhaustiveMax {
-				search(q, api.Browse{})
+				filled = append(filled, q)
 			}
 			if arguments.KeepAcksMs(q) > 0 {
 				keeping = append(keeping, q)
 			}
 		}
+	}
+
+	for _, q := range s.withoutRuledOut(ctx, caller, filled, query.ID) {
+		search(q, api.Browse{})
 	}
 
 	// These come last, because they can be far more, and so that a message that is acknowledged meanwhile is found.
@@ -81,6 +87,18 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 	f.addCaveatAbout(textUnreadable, unreadable)
 	f.addCaveatAbout(textUnsearchable, unsearchable)
 	return found, nil
+}
+
+// withoutRuledOut saves a request for each short queue that does not have a message with an ID.
+func (s *Service) withoutRuledOut(ctx context.Context, caller api.Caller, queues []*meta.Queue, id string) []*meta.Queue {
+	ctx, cancel := context.WithTimeout(ctx, siftTime)
+	defer cancel()
+
+	isRuledOut := map[mq.QueueID]bool{}
+	for _, queue := range s.Messages.Sift(ctx, caller, queues, id) {
+		isRuledOut[queue] = true
+	}
+	return slices.DeleteFunc(queues, func(q *meta.Queue) bool { return isRuledOut[q.ID] })
 }
 
 // delayingExchanges returns the visible exchanges in which messages wait.

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"warren/broker"
 	"warren/broker/browse"
@@ -72,6 +73,31 @@ func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, 
 		out.Next = &next
 	}
 	return out, nil
+}
+
+// Sift implements timeline.Messages.
+func (s Messages) Sift(ctx context.Context, caller api.Caller, queues []*meta.Queue, search string) (ruledOut []mq.QueueID) {
+	byVHost := map[string][]*meta.Queue{}
+	for _, q := range queues {
+		byVHost[q.VHost] = append(byVHost[q.VHost], q)
+	}
+
+	// The result must say nothing about a queue that the caller may not read. Browse reports the refusals.
+	isRefused := map[*meta.Queue]bool{}
+	for vhost, ofVHost := range byVHost {
+		err := s.authorize(ctx, caller, vhost, func(g *permit.Grant) error {
+			for _, q := range ofVHost {
+				isRefused[q] = q.Exclusive || ctx.Err() != nil || g.Take(ctx, q) != nil // Take would ask an exclusive queue's node
+			}
+			return nil
+		})
+		for _, q := range ofVHost {
+			isRefused[q] = isRefused[q] || err != nil
+		}
+	}
+
+	readable := slices.DeleteFunc(slices.Clone(queues), func(q *meta.Queue) bool { return isRefused[q] })
+	return s.Broker.Sift(ctx, readable, search)
 }
 
 // RemoveMessage deletes one message, as a move does. It reports false if a consumer holds the message, or if the
