@@ -32,6 +32,7 @@ type channel struct {
 	*frontend.Channel
 	number            uint16
 	lastDeclaredQueue string          // the queue that an empty name refers to
+	changedAhead      []mq.Reply      // of the next frames in the backlog, which have already taken effect
 	prefetch          uint16          // the prefetch count for new consumers
 	confirms          *confirmTracker // nil until the client sends confirm.select
 	tx                *tx             // nil until the client sends tx.select
@@ -192,26 +193,6 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 }
 
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
-
-// changeTopology executes a topology change and, if it succeeds, calls onSuccess with the reply.
-func (s *slot) changeTopology(op mq.Op, onSuccess func(mq.Reply)) error {
-	return s.runAsync(func(ctx context.Context) error {
-		r, err := s.conn.session.Change(ctx, op)
-		if err == nil {
-			onSuccess(r)
-		}
-		return err
-	})
-}
-
-// replyUnlessNoWait returns a callback for changeTopology that sends m unless noWait is set.
-func (s *slot) replyUnlessNoWait(noWait bool, m wire.Method) func(mq.Reply) {
-	return func(mq.Reply) {
-		if !noWait {
-			s.reply(m)
-		}
-	}
-}
 
 // resolveQueueName resolves a queue argument. An empty name refers to the last queue declared on the channel
 // (§1.7.2.3).

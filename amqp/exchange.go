@@ -6,11 +6,15 @@ import (
 )
 
 func (s *slot) exchangeDeclare(m *wire.ExchangeDeclare) error {
-	return s.changeTopology(mq.ExchangeDeclare{
+	return s.changeTopology(exchangeDeclareOp(m), s.replyUnlessNoWait(m.NoWait, &wire.ExchangeDeclareOk{}))
+}
+
+func exchangeDeclareOp(m *wire.ExchangeDeclare) mq.ExchangeDeclare {
+	return mq.ExchangeDeclare{
 		Name: stripNewlines(m.Exchange), Type: m.Type,
 		Passive: m.Passive, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal,
 		Args: m.Arguments,
-	}, s.replyUnlessNoWait(m.NoWait, &wire.ExchangeDeclareOk{}))
+	}
 }
 
 func (s *slot) exchangeDelete(m *wire.ExchangeDelete) error {
@@ -19,9 +23,11 @@ func (s *slot) exchangeDelete(m *wire.ExchangeDelete) error {
 }
 
 func (s *slot) exchangeBind(m *wire.ExchangeBind) error {
-	return s.changeTopology(mq.ExchangeBind{
-		Destination: stripNewlines(m.Destination), Source: stripNewlines(m.Source), RoutingKey: m.RoutingKey, Args: m.Arguments,
-	}, s.replyUnlessNoWait(m.NoWait, &wire.ExchangeBindOk{}))
+	return s.changeTopology(exchangeBindOp(m), s.replyUnlessNoWait(m.NoWait, &wire.ExchangeBindOk{}))
+}
+
+func exchangeBindOp(m *wire.ExchangeBind) mq.ExchangeBind {
+	return mq.ExchangeBind{Destination: stripNewlines(m.Destination), Source: stripNewlines(m.Source), RoutingKey: m.RoutingKey, Args: m.Arguments}
 }
 
 func (s *slot) exchangeUnbind(m *wire.ExchangeUnbind) error {

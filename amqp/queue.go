@@ -8,11 +8,7 @@ import (
 )
 
 func (s *slot) queueDeclare(m *wire.QueueDeclare) error {
-	return s.changeTopology(mq.QueueDeclare{
-		Name:    stripNewlines(m.Queue),
-		Passive: m.Passive, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete,
-		Args: m.Arguments,
-	}, func(r mq.Reply) {
+	return s.changeTopology(queueDeclareOp(m), func(r mq.Reply) {
 		s.ch.lastDeclaredQueue = r.Queue
 		if !m.NoWait {
 			s.reply(&wire.QueueDeclareOk{Queue: r.Queue, MessageCount: r.Messages, ConsumerCount: r.Consumers})
@@ -20,13 +16,24 @@ func (s *slot) queueDeclare(m *wire.QueueDeclare) error {
 	})
 }
 
+func queueDeclareOp(m *wire.QueueDeclare) mq.QueueDeclare {
+	return mq.QueueDeclare{
+		Name:    stripNewlines(m.Queue),
+		Passive: m.Passive, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete,
+		Args: m.Arguments,
+	}
+}
+
 func (s *slot) queueBind(m *wire.QueueBind) error {
 	name, key, err := s.resolveBindingNames(m.Queue, m.RoutingKey)
 	if err != nil {
 		return err
 	}
-	return s.changeTopology(mq.QueueBind{Queue: name, Exchange: stripNewlines(m.Exchange), RoutingKey: key, Args: m.Arguments},
-		s.replyUnlessNoWait(m.NoWait, &wire.QueueBindOk{}))
+	return s.changeTopology(queueBindOp(m, name, key), s.replyUnlessNoWait(m.NoWait, &wire.QueueBindOk{}))
+}
+
+func queueBindOp(m *wire.QueueBind, queue, key string) mq.QueueBind {
+	return mq.QueueBind{Queue: queue, Exchange: stripNewlines(m.Exchange), RoutingKey: key, Args: m.Arguments}
 }
 
 func (s *slot) queueUnbind(m *wire.QueueUnbind) error {

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"iter"
 
 	"warren/mq"
 )
@@ -23,6 +24,9 @@ type Broker interface {
 type Session interface {
 	// Change applies a topology operation. It returns when every live node has applied it.
 	Change(ctx context.Context, op mq.Op) (mq.Reply, error)
+	// ChangeTogether applies the first few of some operations at less cost, and returns their replies, which may be none.
+	// The next operation has had no effect, and needs a call of Change.
+	ChangeTogether(ctx context.Context, ops iter.Seq[mq.Op]) ([]mq.Reply, error)
 	// InspectQueue describes a queue. Any permission for its name is enough, even if the queue is exclusive to
 	// another connection.
 	InspectQueue(ctx context.Context, name string) (mq.QueueDetails, error)

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -184,6 +185,28 @@ func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 		err = s.countUnread(ctx, d, &r)
 	}
 	return r, err
+}
+
+// ChangeTogether implements frontend.Session.
+func (s *Session) ChangeTogether(ctx context.Context, ops iter.Seq[mq.Op]) ([]mq.Reply, error) {
+	if err := s.awaitHeldPublishes(ctx); err != nil {
+		return nil, err
+	}
+
+	replies, err := s.topology.ChangeTogether(ctx, func(yield func(mq.Op) bool) {
+		for op := range ops {
+			if _, isAboutReplies, _ := s.changeReplyQueue(ctx, op); isAboutReplies || !yield(op) {
+				return
+			}
+		}
+	})
+
+	for _, r := range replies {
+		if r.Created {
+			s.home.queuesDeclared.Add(1)
+		}
+	}
+	return replies, err
 }
 
 // addExclusive records an exclusive queue for Close to delete. It returns false if Close has already

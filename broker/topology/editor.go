@@ -34,7 +34,7 @@ type Catalog interface {
 // concurrent use.
 type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
-	// Created is called after q is created, and prepares it for its first message.
+	// Created is called after q is created, and prepares a stream for its first message. Other queues need nothing.
 	Created(ctx context.Context, q *meta.Queue) error
 	// Declared is called when q is redeclared, which counts as a use of q. It returns q's counts.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
@@ -275,8 +275,12 @@ func firstResult(results []meta.Result, err error) (meta.Result, error) {
 
 // proposeAll commits operations in one entry, and returns their results.
 func proposeAll(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
+	return retryWhileStale(func() ([]meta.Result, error) { return proposeAudited(ctx, m, ops...) })
+}
+
+func retryWhileStale(propose func() ([]meta.Result, error)) ([]meta.Result, error) {
 	for range maxStaleRetries {
-		results, err := proposeAudited(ctx, m, ops...)
+		results, err := propose()
 		if err != nil {
 			return nil, fmt.Errorf("propose: %w", err)
 		}

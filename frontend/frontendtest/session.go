@@ -3,6 +3,7 @@ package frontendtest
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"warren/mq"
@@ -66,6 +67,11 @@ func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
 	return s.broker.applyOp(s, op)
+}
+
+// ChangeTogether leaves all operations to Change.
+func (s *session) ChangeTogether(context.Context, iter.Seq[mq.Op]) ([]mq.Reply, error) {
+	return nil, nil
 }
 
 func (s *session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {

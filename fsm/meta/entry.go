@@ -72,6 +72,7 @@ const (
 	opDeclareWithQueue opcode = 48
 	opCompactedDeclare opcode = 49
 	opFanoutDeclare    opcode = 50
+	opSequence         opcode = 51
 	opQueuePause       opcode = 56
 	opReserve          opcode = 57
 	opRelease          opcode = 58
@@ -315,6 +316,8 @@ func blankOp(code opcode) Op {
 		return IfSameExchange{}
 	case opIfVersion:
 		return IfVersion{}
+	case opSequence:
+		return Sequence{}
 	case opIfUninitialized:
 		return IfUninitialized{}
 	case opDeclareWithQueue:

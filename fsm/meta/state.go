@@ -155,15 +155,16 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	s.changes = nil
 	s.advanceLineage(ops)
 	users, unrecoverable := authorsOfOps(ops), findUnrecoverable(ops)
-	for i := 0; i < len(ops); i++ {
-		s.opSerial, s.author = index<<12|uint64(i), users[i]
-		results[i] = s.applyAndRecord(ops[i], unrecoverable != nil && unrecoverable[i])
-		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
-			for range min(c.guardedCount(), uint64(len(ops)-1-i)) {
-				i++
-				results[i] = results[i-1]
-			}
+	var guard guard
+	for i, op := range ops {
+		if guard.skips() {
+			results[i] = results[i-1]
+			continue
 		}
+
+		s.opSerial, s.author = index<<12|uint64(i), users[i]
+		results[i] = s.applyAndRecord(op, unrecoverable != nil && unrecoverable[i])
+		guard.note(op, results[i].Err != nil)
 	}
 	changes, s.changes = s.changes, nil
 	return results, changes, nil
@@ -300,7 +301,7 @@ func (s *State) apply(op Op) Result {
 		return s.trashRestoreStreams(op)
 	case TrashAmend:
 		return s.trashAmend(op)
-	case Attribution, Unrecoverable:
+	case Attribution, Unrecoverable, Sequence:
 		return Result{}
 	}
 	return s.applyLinkOp(op)

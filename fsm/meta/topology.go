@@ -6,10 +6,6 @@ import (
 	"warren/mq"
 )
 
-// condition is an operation that guards a number of following operations. If it fails, they are skipped and
-// get its result.
-type condition interface{ guardedCount() uint64 }
-
 // IfNamesFree is a condition that guards the next Count operations. It fails if the exchange or one of the
 // queues exists.
 type IfNamesFree struct {

@@ -85,7 +85,7 @@ func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
-	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams, QueueAccept, QueueUseFormer, IfVersion:
+	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams, QueueAccept, QueueUseFormer, IfVersion, Sequence:
 		return true
 	case SettingPut:
 		return op.Name != LevelSetting

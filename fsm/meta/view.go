@@ -298,3 +298,17 @@ func stateFromView(v *View) *State {
 		trashIndex:       tableFromTree(v.trashIndex),
 	}
 }
+
+// Rehearse returns the View and the results that operations would have as the next entry. The queues that they declare get
+// other IDs when they are committed, so the View must serve only to check further operations.
+func (v *View) Rehearse(ops ...Op) (*View, []Result) {
+	s := stateFromView(v)
+	s.index++
+
+	results := make([]Result, len(ops))
+	for i, op := range ops {
+		s.opSerial = s.index<<12 | uint64(i)
+		results[i] = s.apply(op)
+	}
+	return s.View(), results
+}

@@ -48,12 +48,17 @@ func openAMQP(socket io.ReadWriter, vhost string) (*amqpConn, error) {
 	return c, c.call(1, &wire.ChannelOpen{})
 }
 
-// call sends each request, and waits for its response.
+// call sends requests together, so that declarations can share a commit, and waits for their responses.
 func (c *amqpConn) call(channel uint16, requests ...wire.Method) error {
+	var frames []byte
 	for _, m := range requests {
-		if _, err := c.Write(wire.AppendMethod(nil, channel, m)); err != nil {
-			return err
-		}
+		frames = wire.AppendMethod(frames, channel, m)
+	}
+	if _, err := c.Write(frames); err != nil {
+		return err
+	}
+
+	for _, m := range requests {
 		response, err := c.nextMethod()
 		if err != nil {
 			return fmt.Errorf("%s: %w", wire.MethodName(m.ID()), err)

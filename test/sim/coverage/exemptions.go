@@ -16,6 +16,7 @@ func exemptions() map[string][]string {
 		"no schedule declares an exclusive queue with a name that the broker makes": {
 			"meta.opReserve", "meta.opRelease",
 		},
+		"each client awaits the response to a declaration; a property test compares both ways": {"meta.opSequence"},
 		"it needs an undo that outlasts the deletion of its destination, which is too rare for these seeds": {
 			"queue.partCancelRecall", "meta.opTrashStop",
 		},
