@@ -1,5 +1,7 @@
 package mq
 
+import "context"
+
 // Op is a topology change or query. AMQP methods, HTTP requests and imported definitions all use it. Names
 // are as the client sent them, and the vhost is that of the session.
 type Op interface{ op() }
@@ -40,6 +42,8 @@ type (
 		KeepsInvalidArgs bool
 		// Dynamic gives a generated name the prefix of the dynamic nodes of AMQP 1.0.
 		Dynamic bool
+		// IsNameRandom says that this node has just generated Name.
+		IsNameRandom bool
 	}
 	QueueDelete struct {
 		Name              string
@@ -112,3 +116,13 @@ type Credentials struct {
 	// ClientID and VHost are set if the protocol names them before the login, as MQTT does.
 	ClientID, VHost string
 }
+
+type randomNameKey struct{}
+
+// WithRandomName marks the declaration of a queue whose name no client knows yet.
+func WithRandomName(ctx context.Context) context.Context {
+	return context.WithValue(ctx, randomNameKey{}, true)
+}
+
+// HasRandomName reports whether ctx is a result of WithRandomName.
+func HasRandomName(ctx context.Context) bool { return ctx.Value(randomNameKey{}) != nil }

@@ -80,6 +80,9 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if len(op.Former) > 0 {
 		following = append(following, meta.QueueAccept{VHost: d.VHost, Name: name, Former: op.Former})
 	}
+	if generated || op.IsNameRandom {
+		ctx = mq.WithRandomName(ctx)
+	}
 	r, err := t.propose(ctx, d, following...)
 	if err != nil {
 		return mq.Reply{}, err

@@ -34,7 +34,8 @@ func parseQueueDeclaration(f *wire.Frame, d destination) (mq.QueueDeclare, error
 		q.Durable, q.Exclusive = true, false
 	}
 	if d.kind != kindQueue {
-		if q.Name = subscriptionQueueName(f, d); q.Name == "" || len(q.Name) > nameBytesMax {
+		q.Name, q.IsNameRandom = subscriptionQueueName(f, d)
+		if q.Name == "" || len(q.Name) > nameBytesMax {
 			values.reject("x-queue-name", q.Name, "1 to 255 bytes long")
 		}
 	}
@@ -83,12 +84,12 @@ func isDurable(f *wire.Frame) bool {
 // subscriptionQueueName names the queue of a subscription to a topic or an exchange. A durable
 // subscription has the same name as in RabbitMQ, so that it finds its migrated queue. That name is
 // the MD5 of the tuple {Key, ID} in Erlang's external term format.
-func subscriptionQueueName(f *wire.Frame, d destination) string {
+func subscriptionQueueName(f *wire.Frame, d destination) (name string, isRandom bool) {
 	if name, ok := f.Lookup("x-queue-name"); ok {
-		return strings.Clone(name)
+		return strings.Clone(name), false
 	}
 	if !isDurable(f) {
-		return randomName(subscriptionQueuePrefix)
+		return randomName(subscriptionQueuePrefix), true
 	}
 	const version, tuple, emptyList, text = 131, 104, 106, 107
 	term := []byte{version, tuple, 2}
@@ -100,7 +101,7 @@ func subscriptionQueueName(f *wire.Frame, d destination) string {
 		}
 	}
 	sum := md5.Sum(term)
-	return subscriptionQueuePrefix + base64.RawURLEncoding.EncodeToString(sum[:])
+	return subscriptionQueuePrefix + base64.RawURLEncoding.EncodeToString(sum[:]), false
 }
 
 func randomName(prefix string) string {

@@ -258,7 +258,8 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 		defer c.out.addEndMarker(s)
 		return c.session.Cancel(ctx, s.id)
 	})
-	if err == nil && s.destination.kind == kindTopic && isDurable(f) && subscriptionQueueName(f, s.destination) == s.queue {
+	named, _ := subscriptionQueueName(f, s.destination)
+	if err == nil && s.destination.kind == kindTopic && isDurable(f) && named == s.queue {
 		_, err = c.changeTopology(mq.QueueDelete{Name: s.queue})
 	}
 	if err == nil {

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// An incarnation may declare, bind and delete its server-named exclusive queues outside the log, while it has a
+// An incarnation may declare, bind and delete its exclusive queues with generated names outside the log, while it has a
 // Reservation. Nodes add these unlogged changes to their Views with WithUnlogged, and Release logs the ones that
 // are still in effect. Both use applyUnlogged, so a Release leaves the View as it was. Package
 // broker/metadata/unlogged has the protocol.
@@ -103,12 +103,6 @@ func (c *Unlogged) layout(codec *fields.Codec) {
 	default:
 		codec.Require(false)
 	}
-}
-
-// MayBeUnlogged reports whether the declaration needs no agreement on its name, and its queue ends with the
-// declaring connection.
-func (o QueueDeclare) MayBeUnlogged() bool {
-	return o.Exclusive && strings.HasPrefix(o.Name, GeneratedPrefix+"-")
 }
 
 func reservationKey(owner mq.IncarnationID) []byte {
@@ -219,7 +213,7 @@ func (s *State) applyUnlogged(r Reservation, c Unlogged) Result {
 	case QueueDeclare:
 		_, taken := s.queues.get(nameKey(op.VHost, op.Name))
 		x, ok := s.exchanges.get(nameKey(op.VHost, "")) // see VHostIsNewer
-		if q == nil && !taken && ok && x.Version < uint64(r.First) && op.Owner == r.Owner && op.MayBeUnlogged() {
+		if q == nil && !taken && ok && x.Version < uint64(r.First) && op.Owner == r.Owner && op.Exclusive {
 			return s.queueDeclare(op, c.Queue)
 		}
 	case Bind:

@@ -393,3 +393,42 @@ func TestManyQueuesAndBindingsTakeFewSmallEntries(t *testing.T) {
 		}
 	})
 }
+
+func TestRandomNameIsUnloggedWhateverItsPrefix(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		for name, isRandom := range map[string]bool{"stomp-subscription-random": true, "stomp-subscription-chosen": false} {
+			s.MustChange(t, mq.QueueDeclare{Name: name, Exclusive: true, IsNameRandom: isRandom})
+			v := s.h.Nodes[0].View()
+			if _, unlogged := v.ReservationOf(v.Queue("/", name)); unlogged != isRandom {
+				t.Errorf("%s is unlogged: %v", name, unlogged)
+			}
+		}
+
+		awaitRelease()
+		if s.h.Nodes[0].View().Queue("/", "stomp-subscription-random") == nil {
+			t.Error("the release has lost the queue")
+		}
+	})
+}
+
+func TestDeletedRandomNameCanBeDeclaredByAnotherClient(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		s.queue = "random"
+		s.MustChange(t, mq.QueueDeclare{Name: s.queue, Exclusive: true, IsNameRandom: true}, mq.QueueBind{Queue: s.queue, Exchange: "x"}, mq.QueueDelete{Name: s.queue})
+		other := s.h.Nodes[2].Connect(t)
+		other.MustChange(t, mq.QueueDeclare{Name: s.queue, Durable: true}, mq.QueueBind{Queue: s.queue, Exchange: "y"})
+		s.wantSources(t, "y")
+
+		awaitRelease()
+		s.wantSources(t, "y")
+	})
+}
+
+func TestBindingsThatArriveTogetherStayUnlogged(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		bindings := []mq.Op{mq.QueueBind{Queue: s.queue, Exchange: "y"}, mq.QueueBind{Queue: s.queue, Exchange: "amq.fanout"}}
+		if replies, err := s.ChangeTogether(t.Context(), slices.Values(bindings)); len(replies) > 0 || err != nil {
+			t.Errorf("%d bindings were committed (%v)", len(replies), err)
+		}
+	})
+}

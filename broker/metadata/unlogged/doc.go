@@ -1,5 +1,5 @@
-// Package unlogged replicates the declarations, bindings and deletions of server-named exclusive queues in
-// memory, so that a short-lived queue never reaches the metadata log. It does not check permissions.
+// Package unlogged replicates the declarations, bindings and deletions of exclusive queues with generated names
+// in memory, so that a short-lived queue never reaches the metadata log. It does not check permissions.
 //
 // The owner of the queues logs a meta.Reservation, which gives it queue IDs. It then applies each change to its own
 // View, sends it to every other member, and answers once all have acknowledged it. After a second, it logs the

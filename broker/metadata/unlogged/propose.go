@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/broker/peer"
@@ -53,10 +54,18 @@ func (o *Overlay) endExchangeDeletion(err error) {
 	o.addExchangeDeletions(-1)
 }
 
+// mayBeUnlogged reports whether a queue ends with its connection, and needs no agreement on its name. A client could learn
+// the name from one node, and log a queue of that name through another. The unlogged declaration is then void on all nodes.
+func (o *Overlay) mayBeUnlogged(ctx context.Context, d meta.QueueDeclare) bool {
+	hasReservedName := strings.HasPrefix(d.Name, meta.GeneratedPrefix+"-")
+	hasRandomName := mq.HasRandomName(ctx) && o.view().Level() >= meta.LevelUnloggedNames
+	return d.Exclusive && (hasReservedName || hasRandomName)
+}
+
 // tryUnlogged returns no results and no error if the operations must be logged.
 func (o *Overlay) tryUnlogged(ctx context.Context, ops []meta.Op) ([]meta.Result, error) {
 	declare, declares := ops[0].(meta.QueueDeclare)
-	if declares = declares && len(ops) == 1 && declare.MayBeUnlogged(); declares {
+	if declares = declares && len(ops) == 1 && o.mayBeUnlogged(ctx, declare); declares {
 		if err := o.awaitReservation(ctx, declare.Owner); err != nil {
 			return nil, err
 		}
@@ -85,7 +94,8 @@ func (o *Overlay) isVoid(own *reservation, op meta.Op) bool {
 	defer o.mu.Unlock()
 	switch op := op.(type) {
 	case meta.QueueDeclare:
-		return o.view().Queue(op.VHost, op.Name) == nil
+		q := o.view().Queue(op.VHost, op.Name)
+		return q == nil || q.Owner != op.Owner || q.OwnerConn != op.OwnerConn
 	case meta.Bind:
 		return !cmp.Or(own.atRelease, o.view()).HasBinding(op.Binding)
 	}
