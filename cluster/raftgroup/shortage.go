@@ -52,7 +52,7 @@ type shortageState struct {
 	lastApplied uint64 // at the last snapshot
 	lastHeld    int64  // after the last snapshot
 	failures    loglimit.Limiter
-	askPeersAt  time.Time // see lowestPeerIndex
+	peers       map[string]peerPosition // by node
 }
 
 // Reclaim takes one step towards freeing the group's unused disk space. It does nothing while an earlier step is

@@ -210,6 +210,23 @@ func TestReclaimKeepsEntriesUntilAllReplicasHaveThem(t *testing.T) {
 	})
 }
 
+func TestReclaimKeepsOnlyWhatAnAbsentReplicaHasMissed(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, _, l := startBodyCluster(t, 3)
+		c.mustProposeMany(l, "received", 60)
+		c.waitConverged(l)
+		received := l.group.Stats().LastIndex
+		l.group.Reclaim(t.Context(), alarmWith(0)) // without room for a snapshot
+
+		c.close(c.others(l)[0])
+		c.mustProposeMany(l, "missed", 40)
+		l.group.Reclaim(t.Context(), alarmWith(1<<30))
+		if first := l.group.Stats().FirstIndex; first != received+1-trailingEntriesMin {
+			t.Errorf("the log starts at %d, and the absent replica has the entries up to %d", first, received)
+		}
+	})
+}
+
 func TestSnapshotWaitsForTheCopyThatAFullDiskPrevented(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 1)

@@ -124,25 +124,46 @@ func (g *Group) compactLog(r *raftRun, keepFrom uint64) error {
 	return g.stores.log.DeleteRange(first, keepFrom-1)
 }
 
-// lowestPeerIndex returns the last index of the shortest log of the other replicas, or 0 if one is unknown.
+// peerPosition is the last index that another replica has reported.
+type peerPosition struct {
+	lastIndex uint64
+	askAt     time.Time
+}
+
+// lowestPeerIndex returns the last index of the shortest log of the other replicas, or 0 if one is unknown. An absent
+// replica still has what it has last reported, so the log grows only by what it has missed.
 func (g *Group) lowestPeerIndex(ctx context.Context) uint64 {
 	servers, _, err := g.Servers()
-	if err != nil || time.Now().Before(g.shortage.askPeersAt) {
+	if err != nil {
 		return 0
 	}
+
+	lowest, positions := uint64(math.MaxUint64), map[string]peerPosition{}
+	for _, s := range servers {
+		if s.ID != g.env.Node {
+			positions[s.ID] = g.askPosition(ctx, s.ID, g.shortage.peers[s.ID])
+			lowest = min(lowest, positions[s.ID].lastIndex)
+		}
+	}
+
+	g.shortage.peers = positions
+	return lowest
+}
+
+func (g *Group) askPosition(ctx context.Context, node string, earlier peerPosition) peerPosition {
+	if time.Now().Before(earlier.askAt) {
+		return earlier
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, peerIndexTimeout)
 	defer cancel()
-	lowest := uint64(math.MaxUint64)
-	for _, s := range servers {
-		if s.ID == g.env.Node {
-			continue
-		}
-		report, err := g.env.Report(ctx, s.ID, g.gid)
-		if err != nil {
-			g.shortage.askPeersAt = time.Now().Add(peerIndexRetry)
-			return 0
-		}
-		lowest = min(lowest, report.lastIndex)
+	report, err := g.env.Report(ctx, node, g.gid)
+	if err == nil {
+		return peerPosition{lastIndex: report.lastIndex}
 	}
-	return lowest
+
+	if ctx.Err() != nil {
+		earlier.askAt = time.Now().Add(peerIndexRetry)
+	}
+	return earlier
 }
