@@ -97,6 +97,7 @@ func (n *diskNode) Announce(a *disk.Account, p *disk.Plan) {
 	n.backgroundIO.SetUrgent(memoryAlarm || p.Free != disk.NoEffort || !hasRoomForPacing(a.Space, n.backgroundIO.UnfreedBytes()))
 
 	n.broker.Blocked.SetDiskReport(p.Block)
+	n.broker.Outboxes.FitDisk(a.Headroom())
 
 	room := blocking.Room{CopyBytes: max(0, a.Room()-n.cluster.IncomingBytes())}
 

@@ -97,6 +97,27 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 	})
 }
 
+func TestOutboxesHoldLittleOfAShortDisk(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const headroom = 64 << 20
+		var set Set
+		set.FitDisk(headroom)
+
+		b := New(1, Origin{1, 1}, &peertest.Counting{})
+		defer b.End(mq.Gone)
+		b.setAccount(budget.NewAccount(1 << 30))
+		b.diskBytesMax = &set.diskBytesMax
+
+		fillOutbox(t, b, Waiter{})
+		if got := b.PendingBytes(); got > headroom/headroomDivisor+guaranteedBytes {
+			t.Errorf("the outbox holds %d bytes for a headroom of %d", got, headroom)
+		}
+		if !b.Offer(&Message{Queues: []mq.QueueID{1}, Content: newContent("event")}) {
+			t.Error("a message that cannot wait was dropped")
+		}
+	})
+}
+
 // holdCounter is the Confirmer of a publisher without confirms.
 type holdCounter struct {
 	*confirmRecorder

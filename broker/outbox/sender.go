@@ -23,9 +23,6 @@ const (
 	// once it is stored in them. It limits the outbox of an in-memory group, because transient queues may have no
 	// disk space, and the memory alarm does not stop batches that were already accepted.
 	memoryQueueGrowth = 12
-	// guaranteedBytes may be pending even while the node's budget for outboxes is exhausted. Groups without a
-	// leader therefore cannot block the others.
-	guaranteedBytes = 64 << 10
 	// batchBytes is the size at which a batch is full, and is sent even if others are in flight. Its messages
 	// and its settlements each exceed it by at most one operation and a few that join it, so every batch fits a frame.
 	batchBytes = 256 << 10
@@ -72,6 +69,8 @@ type Sender struct {
 	Origin Origin
 	lane   peer.Lane
 	limits limits
+	// diskBytesMax is that of the Set.
+	diskBytesMax *atomic.Int64
 	// queueName returns the name of a queue, or "" if it is deleted. It is nil outside a Set.
 	queueName func(mq.QueueID) string
 
@@ -151,7 +150,7 @@ type sentBatch struct {
 
 // New returns a Sender for a group.
 func New(g mq.GroupID, o Origin, lane peer.Lane) *Sender {
-	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1}
+	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1, diskBytesMax: new(atomic.Int64)}
 	b.disksPaused = func() bool { return false }
 	b.stateChanged = sync.NewCond(&b.mu)
 	b.Tune(tuning.Limits{})
@@ -219,18 +218,12 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 
 // hasSpace implements Set.HasSpace. All publishers of the group share mu, so the usual case does not take it.
 func (b *Sender) hasSpace(queues []mq.QueueID) bool {
-	if !b.atLimit.Load() && !b.hasRelocated.Load() && !b.memory.Account.Full() {
+	if !b.mayBeFull() && !b.hasRelocated.Load() {
 		return true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return !b.isFull() && !b.anyRelocating(queues)
-}
-
-// isFull reports whether publishers must wait. A full outbox always has pending bytes, so its own next result
-// ends the wait, regardless of other outboxes. Runs with mu held.
-func (b *Sender) isFull() bool {
-	return b.pendingBytes >= b.limits.outboxBytes || b.pendingBytes >= guaranteedBytes && b.memory.Account.Full()
 }
 
 // addPendingBytes adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
@@ -265,12 +258,12 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 	return b.addMessage(m, w)
 }
 
-// Offer enqueues a message that may be lost. It returns false if the outbox is full, or if the
+// Offer enqueues a message that may be lost. It returns false if the outbox lacks memory, or if the
 // queues have moved or ended with their node.
 func (b *Sender) Offer(m *Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.pendingBytes+b.largeQueue.unsentBytes < b.limits.outboxBytes && !b.isFull() && !b.anyRelocating(m.Queues) && b.addMessage(m, Waiter{}) == nil
+	return b.pendingBytes+b.largeQueue.unsentBytes < b.limits.outboxBytes && !b.lacksMemory() && !b.anyRelocating(m.Queues) && b.addMessage(m, Waiter{}) == nil
 }
 
 // addMessage adds a message without checking for space. Runs with mu held.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
@@ -26,6 +27,8 @@ type Set struct {
 	limits     tuning.Limits
 	account    *budget.Account
 	resumeLock sync.Locker
+	// diskBytesMax limits all Senders together, and is 0 until FitDisk is called.
+	diskBytesMax atomic.Int64
 
 	mu      sync.RWMutex
 	senders readmostly.Map[mq.GroupID, *Sender] // may be read without mu
@@ -87,6 +90,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	o := New(g, Origin{Node: number, Incarnation: id}, s.peers)
 	o.Tune(s.limits)
 	o.setAccount(s.account)
+	o.diskBytesMax = &s.diskBytesMax
 	o.queueName, o.disksPaused = s.queueName, func() bool { return s.peers.DisksPaused(g) }
 	if leader, ok := s.peers.Leader(g); ok {
 		o.Lead(leader.Node, leader.Term)

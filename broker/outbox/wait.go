@@ -15,7 +15,7 @@ var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the grou
 
 // AwaitSpace waits as Enqueue would for a full outbox, and reports whether it has done so with success.
 func (b *Sender) AwaitSpace(ctx context.Context, w Waiter) (hasWaited bool) {
-	if !b.atLimit.Load() && !b.memory.Account.Full() {
+	if !b.mayBeFull() {
 		return false
 	}
 
