@@ -201,13 +201,14 @@ func (s *slot) submitPublish() error {
 	}
 	ch.CountPublishes(1, len(p.Content.Body()), ch.confirms != nil)
 	outcome, err := ch.TryPublish(c.Context(), p)
-	switch outcome {
-	case mq.Postponed:
+	if outcome == mq.Throttled { // as in RabbitMQ, flow control and alarms block the whole connection
+		p.Waits, p.MayPostpone = c.onPublishWait, true
+		outcome, err = ch.PublishStaged(c.Context(), p)
+		p.MayPostpone = false
+	}
+	if outcome == mq.Postponed {
 		s.publishAsync()
 		return nil
-	case mq.Throttled: // as in RabbitMQ, flow control and alarms block the whole connection
-		p.Waits = c.onPublishWait
-		outcome, err = ch.PublishStaged(c.Context(), p)
 	}
 	return s.finishPublish(outcome, err)
 }

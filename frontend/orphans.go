@@ -62,6 +62,7 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 		return 0, err
 	}
 
+	p.MayPostpone = false // nothing could take it up again
 	if ch.mayOrphan(p) && c.ownOrphans(session).add(p, alarm) {
 		return mq.Pending, nil
 	}

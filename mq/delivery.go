@@ -106,6 +106,8 @@ type Publish struct {
 	// Released, if set, is closed when the publisher must get on in order to empty a blocked queue. The message then waits
 	// only for alarms. Waits may set it.
 	Released <-chan struct{}
+	// MayPostpone makes Publish return Postponed where it would wait for a blocked queue.
+	MayPostpone bool
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark
@@ -128,7 +130,7 @@ const (
 	Unroutable                // no queue matched, and Confirm is not called: return it if Mandatory, then confirm it
 	Refused                   // at least one queue was full
 	Gone                      // all of its queues were lost with their node
-	Postponed                 // not published by TryPublish, because routing it needs the metadata leader
+	Postponed                 // not published, because routing it needs the metadata leader, or its queue is blocked
 	Throttled                 // not published by TryPublish, because of an alarm or a full outgoing buffer
 )
 

@@ -15,7 +15,7 @@ const lossyWaitMax = time.Second
 func (b *Sender) EnqueueLossy(ctx context.Context, m *Message) (added bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isFull, isLarge := b.isFull() && !m.Admitted, b.largeQueue.needsParts(m)
+	isFull, isLarge := b.lacksMemory() && !m.Admitted, b.largeQueue.needsParts(m)
 	if isFull || isLarge {
 		if !b.isResponsive() {
 			return false, nil
@@ -24,7 +24,7 @@ func (b *Sender) EnqueueLossy(ctx context.Context, m *Message) (added bool, err 
 	}
 	if isFull {
 		b.sendBatches(true)
-		if err := b.waitWhile(ctx, func() bool { return b.isFull() && b.isResponsive() }); err != nil || b.isFull() {
+		if err := b.waitWhile(ctx, func() bool { return b.lacksMemory() && b.isResponsive() }); err != nil || b.lacksMemory() {
 			return false, err
 		}
 	}

@@ -24,12 +24,13 @@ const (
 	maxPartsInFlight = 2
 )
 
-// partsQueue is the FIFO of messages that are sent in parts. It needs no limit of its own: each publisher
+// partsQueue is the FIFO of messages that are sent in parts. It needs no limit for memory: each publisher
 // blocks on its one message, and the senders of dead letters bound their bytes in flight.
 type partsQueue struct {
 	messages      []*largeMessage
 	enqueuedCount uint64 // messages ever queued
 	unsentBytes   int    // not yet added to batches
+	admittedBytes int64  // see Sender.AdmitLarge
 	partsInFlight int    // parts without a result
 	// forwardedCount is the number of queued messages that came from Sender.Forward.
 	forwardedCount int

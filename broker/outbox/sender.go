@@ -198,7 +198,7 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.isFull() && !m.Admitted {
-		if err := b.awaitCapacity(ctx, w); err != nil {
+		if err := b.awaitCapacity(ctx, w, b.isFull); err != nil {
 			return err
 		}
 	}

@@ -21,18 +21,18 @@ func (b *Sender) AwaitSpace(ctx context.Context, w Waiter) (hasWaited bool) {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.isFull() && b.awaitCapacity(ctx, w) == nil && !b.ended
+	return b.isFull() && b.awaitCapacity(ctx, w, b.isFull) == nil && !b.ended
 }
 
-// awaitCapacity blocks while the outbox is full. It first sends the current batch, so that it never waits for
+// awaitCapacity blocks while isFull is true. It first sends the current batch, so that it never waits for
 // data that only this caller would send. A publisher with confirms times out together with the earlier
 // waiters. A publisher without confirms cannot be nacked, so it keeps waiting. Runs with mu held.
-func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
+func (b *Sender) awaitCapacity(ctx context.Context, w Waiter, isFull func() bool) error {
 	b.sendBatches(true)
 	b.expediteDeferred()
 	stop := b.broadcastOnDone(ctx)
 	defer stop()
-	for b.isFull() && !b.ended {
+	for isFull() && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

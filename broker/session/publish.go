@@ -45,44 +45,16 @@ func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWa
 		return 0, err
 	}
 	// The wait precedes all effects, because a caller may cancel it and publish the message again.
-	if err := s.awaitAdmission(ctx, r.Targets, p, waiter); err != nil {
+	done, err := s.awaitAdmission(ctx, r.Targets, p, waiter)
+	switch {
+	case errors.Is(err, errPostponed):
+		return mq.Postponed, nil
+	case err != nil:
 		return 0, err
 	}
+
+	defer done()
 	return s.enqueue(ctx, p, &r)
-}
-
-// awaitAdmission waits for alarms and for space. A block that begins during the second wait also stops the message, or
-// each publisher that was waiting would still add one to the blocked queue.
-func (s *Session) awaitAdmission(ctx context.Context, targets []route.Target, p *mq.Publish, waiter alarmWaiter) error {
-	isBlocked := func() bool {
-		return s.home.Alarms.MayBlock() && len(targets) > 0 && s.home.Alarms.Reason(targets) != ""
-	}
-	for {
-		if isBlocked() {
-			if err := s.awaitAlarms(ctx, targets, p, waiter); err != nil {
-				return err
-			}
-			if isBlocked() {
-				return nil // it was let through, and must not ask for that again
-			}
-		}
-
-		hasWaited := s.awaitSpace(ctx, targets, p)
-		if !hasWaited || !isBlocked() {
-			return nil
-		}
-	}
-}
-
-// awaitSpace reports whether it has waited until a full outbox had space. It leaves all failures to the enqueue.
-func (s *Session) awaitSpace(ctx context.Context, targets []route.Target, p *mq.Publish) (hasWaited bool) {
-	for _, t := range targets {
-		o := s.home.Outboxes.Get(t.Group)
-		if o != nil && t.Fanout == route.NotSubscribed && o.AwaitSpace(ctx, outbox.Waiter{Confirm: p.Confirm, Unconfirmed: p.Unconfirmed}) {
-			hasWaited = true
-		}
-	}
-	return hasWaited
 }
 
 // TryPublish is like Publish, but returns mq.Postponed or mq.Throttled where that would wait.
@@ -252,28 +224,6 @@ func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
 		return outbox.ReturnIfDeleted
 	}
 	return outbox.ConfirmIfDeleted
-}
-
-// awaitAlarms waits until no alarm or blocked queue stops a message for targets. waiter may be nil.
-func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, p *mq.Publish, waiter alarmWaiter) error {
-	alarms := s.home.Alarms
-	reason := alarms.Reason(targets)
-	if reason == "" {
-		return nil
-	}
-	s.Flush() // earlier messages must not wait for this one
-	if s.refusesBlocked {
-		return s.refuseIfBlocked(ctx, targets)
-	}
-	if p.Waits != nil {
-		p.Waits(reason)
-	}
-	kept, released := slices.Clone(targets), p.Released
-	awaitEnd := func(ctx context.Context) error { return alarms.AwaitAlarmsOrRelease(ctx, kept, released) }
-	if waiter == nil {
-		return awaitEnd(ctx)
-	}
-	return waiter(ctx, awaitEnd)
 }
 
 // sendToTarget adds a message to the outbox of a target. For admitted, see outbox.Message.

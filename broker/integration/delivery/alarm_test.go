@@ -248,3 +248,38 @@ func TestMessageIsLetThroughAnAlarmOnlyOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestAlarmStopsLargeMessagesThatWaitForAShortDisk(t *testing.T) {
+	brokertest.WithLimits(t, tuning.Limits{}, func(t *testing.T, h *brokertest.Cluster) {
+		const crowd = 4
+		home := h.Nodes[1]
+		s := home.Connect(t)
+		s.MustDeclare(t, brokertest.DurableQueue)
+		home.Outboxes.FitDisk(0)
+
+		stalled, unblock := h.StallProposals(h.GroupOf("q"))
+		s.MustPublish(t, "q", "it opens the outbox", brokertest.NewConfirms(), 1)
+		s.Flush()
+		<-stalled
+		for range crowd {
+			publisher := home.Connect(t)
+			go func() {
+				p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), make([]byte, 2<<20)...), ExpirationMs: -1}
+				if _, err := publisher.Publish(t.Context(), p); err != nil {
+					t.Error(err)
+				}
+				publisher.Flush()
+			}()
+		}
+		brokertest.AdvanceTime(100 * time.Millisecond)
+
+		home.SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
+		unblock()
+		brokertest.AdvanceTime(time.Second)
+		s.WantReady(t, "q", 2)
+
+		home.SetAlarm(mq.Alarm{})
+		brokertest.AdvanceTime(time.Second)
+		s.WantReady(t, "q", 1+crowd)
+	})
+}

@@ -18,6 +18,7 @@ var runaways = map[string]string{
 	"stomp":     "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
 
 	"publishers":   "disk=512 messages=42000 size=16000 reading=slow prefetch=100 publishers=1000",
+	"large":        "disk=512 messages=360 size=2000000 start=late prefetch=2 publishers=30",
 	"dead-letters": "disk=512 messages=14000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	"queues":       "disk=512 messages=170 size=4000 reading=slow prefetch=1 queues=1000",
 
