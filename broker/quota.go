@@ -25,7 +25,7 @@ const (
 // MeasureQuotas reports what the vhosts with a quota hold in the groups that this node leads, until ctx ends. It sleeps
 // while there is no quota.
 func (b *Broker) MeasureQuotas(ctx context.Context) {
-	m := quotaMeter{broker: b, admitted: map[mq.QueueID]bool{}}
+	m := quotaMeter{broker: b, admitted: map[mq.QueueID]bool{}, lowest: map[mq.GroupID]lowestSizes{}}
 	for ctx.Err() == nil {
 		due := m.measure()
 
@@ -50,9 +50,17 @@ type quotaMeter struct {
 	maxBytes map[string]int64 // by vhost, in view
 	groups   map[mq.GroupID]measuredGroup
 	// admitted are the queues that have gone on since their vhost reached its quota. A new leader starts without them.
-	admitted map[mq.QueueID]bool
-	report   blocking.QuotaReport // the last one
-	visited  int                  // the queues that the last measurement has visited
+	admitted   map[mq.QueueID]bool
+	lowest     map[mq.GroupID]lowestSizes
+	report     blocking.QuotaReport // the last one
+	wasReached bool                 // some quota, at the last measurement
+	visited    int                  // the queues that the last measurement has visited
+}
+
+// lowestSizes has the least that each queue of a group has held since its vhost reached its quota. It omits empty ones.
+type lowestSizes struct {
+	term  uint64
+	bytes map[mq.QueueID]int64
 }
 
 type measuredGroup struct {
@@ -70,14 +78,17 @@ func (m *quotaMeter) measure() (due <-chan time.Time) {
 
 	if len(m.maxBytes) == 0 {
 		clear(m.admitted)
+		clear(m.lowest)
 		b.Blocked.SetQuotaReport(nil, nil)
 		return nil
 	}
 
 	quotas := b.Blocked.Quotas()
-	if isAnyReached(quotas) {
-		m.groups = nil // consumers come and go without a log entry
+	if isAnyReached(quotas) || m.wasReached {
+		m.groups = nil // consumers come and go without a log entry, and gains end with the block
 	}
+	m.wasReached = isAnyReached(quotas)
+
 	m.updateAdmitted(quotas)
 	m.report = m.measureLedGroups(quotas)
 	b.Blocked.SetQuotaReport(m.maxBytes, m.report)
@@ -121,6 +132,7 @@ func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report 
 	for _, s := range m.broker.allShards() {
 		term, leads := s.DispatchingTerm() // until then, the last leader's report holds
 		if !leads {
+			delete(m.lowest, s.Group())
 			continue
 		}
 
@@ -138,15 +150,23 @@ func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report 
 }
 
 func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[string]blocking.Quota) blocking.GroupUsage {
-	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]blocking.VHostBytes{}}
+	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]blocking.VHostBytes{}, Gained: map[string]int64{}}
+	earlier, lowest := m.lowest[u.Group], lowestSizes{term, map[mq.QueueID]int64{}}
+	m.lowest[u.Group] = lowest
+
 	sizes := s.AppendSizes(nil)
 	for _, size := range sizes {
 		m.visited++
 		q := m.view.QueueByID(size.Queue)
-		if q == nil || q.Group != size.Group { // a moving queue counts once
+		if q == nil {
 			continue
 		}
 		if _, hasQuota := m.maxBytes[q.VHost]; !hasQuota {
+			continue
+		}
+
+		lowest.bytes[q.ID] = size.Bytes
+		if q.Group != size.Group { // a moving queue counts once, and its copy is no gain
 			continue
 		}
 
@@ -156,13 +176,20 @@ func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[stri
 			bytes.Admitted += size.Bytes
 		}
 		u.Bytes[q.VHost] = bytes
+
+		if quota, isKnown := quotas[q.VHost]; isKnown && quota.IsReached() && earlier.term == term {
+			lowest.bytes[q.ID] = min(size.Bytes, earlier.bytes[q.ID])
+			u.Gained[q.VHost] += quota.CountedGain(size.Bytes - lowest.bytes[q.ID])
+		}
 	}
 
 	// The other nodes must know these queues before the quota is reached, or they would block them for a moment.
 	near := map[string]blocking.Quota{}
 	for vhost, maxBytes := range m.maxBytes {
-		if used := max(quotas[vhost].UsedBytes, u.Bytes[vhost].Used); used >= maxBytes/2 {
-			near[vhost] = blocking.Quota{MaxBytes: maxBytes, UsedBytes: used}
+		quota := quotas[vhost]
+		quota.MaxBytes, quota.UsedBytes = maxBytes, max(quota.UsedBytes, u.Bytes[vhost].Used)
+		if quota.UsedBytes >= maxBytes/2 {
+			near[vhost] = quota
 		}
 	}
 	if len(near) == 0 {
@@ -206,7 +233,8 @@ func (m *quotaMeter) addOtherQueues(u *blocking.GroupUsage, s *shard.Replica, si
 		if q == nil {
 			continue
 		}
-		if quota, isNear := near[q.VHost]; isNear && size.Bytes > quota.BacklogBytes() {
+		gained := size.Bytes - m.lowest[u.Group].bytes[q.ID]
+		if quota, isNear := near[q.VHost]; isNear && quota.IsBacklog(size.Bytes, gained) {
 			u.Backlogs = append(u.Backlogs, q.ID)
 		}
 	}

@@ -19,9 +19,9 @@ import (
 const keepingUpDivisor, admittedDivisor = 50, 4
 
 // Workers also move the jobs that fail to a queue without consumers. While a vhost has workers, such queues therefore go on
-// too, unless they are backlogs, with more than 1/backlogDivisor of the vhost. That ends once the vhost has grown by
-// 1/workedDivisor of its quota, so that other publishers leave room for released messages.
-const backlogDivisor, workedDivisor = 4, 8
+// too, unless they are backlogs, with more than 1/backlogDivisor of the vhost. They share an allowance of 1/allowanceDivisor
+// of what it held when it reached the quota. Each may gain as much as is left of that, so one cannot take it from the others.
+const backlogDivisor, allowanceDivisor = 4, 4
 
 // releasedBytesMin lets the workers of a vhost with a small quota finish jobs that have larger results.
 const releasedBytesMin = 4 << 20
@@ -31,6 +31,9 @@ type Quota struct {
 	MaxBytes, UsedBytes int64
 	// AdmittedBytes is the part of UsedBytes in the queues that have gone on since the quota was reached.
 	AdmittedBytes int64
+
+	reachedAtBytes int64 // what the vhost held when it reached the quota
+	gainedBytes    int64 // see GroupUsage.Gained
 }
 
 // IsReached reports whether the quota blocks the vhost's queues.
@@ -39,8 +42,16 @@ func (q Quota) IsReached() bool { return q.UsedBytes >= q.MaxBytes }
 // KeepingUpBytes returns the most that a queue with consumers may hold, and still go on at the quota.
 func (q Quota) KeepingUpBytes() int64 { return q.MaxBytes / keepingUpDivisor }
 
-// BacklogBytes returns the most that a queue without consumers may hold, and still go on beside workers.
-func (q Quota) BacklogBytes() int64 { return max(q.MaxBytes, q.UsedBytes) / backlogDivisor }
+// IsBacklog reports whether a queue without consumers must wait even beside workers. It holds so many bytes, and has
+// gained so many since the quota was reached.
+func (q Quota) IsBacklog(bytes, gained int64) bool {
+	return bytes > max(q.MaxBytes, q.UsedBytes)/backlogDivisor || gained > max(0, q.allowance()-q.gainedBytes)
+}
+
+// CountedGain returns the part of a queue's gain that it takes from the allowance. Dead letters can add more than that.
+func (q Quota) CountedGain(gained int64) int64 { return min(gained, q.allowance()/2) }
+
+func (q Quota) allowance() int64 { return max(q.MaxBytes, q.reachedAtBytes) / allowanceDivisor }
 
 func (q Quota) isAtCeiling() bool { return q.AdmittedBytes*admittedDivisor >= q.MaxBytes }
 
@@ -59,6 +70,8 @@ type GroupUsage struct {
 	Backlogs []mq.QueueID
 	// Worked are those of these vhosts in which a queue has both messages and consumers, in ascending order.
 	Worked []string
+	// Gained has the sum of Quota.CountedGain for each vhost at its quota.
+	Gained map[string]int64
 }
 
 // VHostBytes is one group's part of a Quota's UsedBytes and AdmittedBytes.
@@ -67,7 +80,8 @@ type VHostBytes struct{ Used, Admitted int64 }
 func (u GroupUsage) equal(other GroupUsage) bool {
 	isSameLeader := u.Group == other.Group && u.Term == other.Term
 	hasSameQueues := slices.Equal(u.KeepingUp, other.KeepingUp) && slices.Equal(u.Backlogs, other.Backlogs)
-	return isSameLeader && hasSameQueues && maps.Equal(u.Bytes, other.Bytes) && slices.Equal(u.Worked, other.Worked)
+	hasSameBytes := maps.Equal(u.Bytes, other.Bytes) && maps.Equal(u.Gained, other.Gained)
+	return isSameLeader && hasSameQueues && hasSameBytes && slices.Equal(u.Worked, other.Worked)
 }
 
 // SetQuotaReport replaces the quotas, given as max-bytes by vhost, and this node's report. The caller calls it again when
@@ -75,10 +89,11 @@ func (u GroupUsage) equal(other GroupUsage) bool {
 func (t *Table) SetQuotaReport(maxBytes map[string]int64, r QuotaReport) {
 	var earlier QuotaReport
 	t.update(func() {
-		t.quotas = make(map[string]Quota, len(maxBytes))
+		quotas := make(map[string]Quota, len(maxBytes))
 		for vhost, limit := range maxBytes {
-			t.quotas[vhost] = Quota{MaxBytes: limit}
+			quotas[vhost] = Quota{MaxBytes: limit, reachedAtBytes: t.quotas[vhost].reachedAtBytes}
 		}
+		t.quotas = quotas
 
 		earlier = t.quotaReports[t.lane.Self()]
 		t.quotaReports[t.lane.Self()] = r
@@ -105,6 +120,10 @@ func (r *QuotaReport) layout(c *fields.Codec) {
 	for i := 0; i < len(*r) && c.Follows(true); i++ {
 		c.Uints(&(*r)[i].Backlogs)
 		c.Texts(&(*r)[i].Worked)
+		c.Map(&(*r)[i].Gained, func(vhost *string, bytes *int64) {
+			c.Text(vhost)
+			c.UpTo(bytesMax, bytes)
+		})
 	}
 }
 
@@ -130,6 +149,10 @@ func (t *Table) sumUsageLocked(v *meta.View) {
 		for _, u := range t.groupUsage {
 			q.UsedBytes += u.Bytes[vhost].Used
 			q.AdmittedBytes += u.Bytes[vhost].Admitted
+			q.gainedBytes += u.Gained[vhost]
+		}
+		if q.IsReached() {
+			q.reachedAtBytes = max(earlier.reachedAtBytes, q.UsedBytes-q.gainedBytes) // the first sum may lack some groups
 		}
 		t.quotas[vhost] = q
 	}
@@ -210,7 +233,7 @@ func (t *Table) findWorkedLocked(v *meta.View, b *blockedQueues) (worked map[str
 	for _, u := range t.groupUsage {
 		for _, vhost := range u.Worked {
 			q := t.quotas[vhost]
-			if b.atQuota[vhost] && (q.UsedBytes-t.lowestUsage[vhost])*workedDivisor < q.MaxBytes {
+			if b.atQuota[vhost] && q.gainedBytes < q.allowance() {
 				worked[vhost] = true
 			}
 		}

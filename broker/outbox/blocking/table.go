@@ -55,7 +55,7 @@ type blockedQueues struct {
 	atQuota     map[string]bool     // the vhosts that have reached their quota
 	keepingUp   map[mq.QueueID]bool // their queues that go on nevertheless
 	growing     map[string]bool     // those of the vhosts that have grown much at their quota
-	worked      map[string]bool     // those of the vhosts that have workers, and have not grown
+	worked      map[string]bool     // those of the vhosts that have workers, and some of their allowance
 	backlogs    map[mq.QueueID]bool // the only queues that wait in these
 }
 

@@ -175,17 +175,17 @@ func TestQueuesThatKeepUpGoOnUntilTheCeiling(t *testing.T) {
 	}
 }
 
-func TestOnlyBacklogsWaitBesideWorkersUntilTheVHostGrows(t *testing.T) {
+func TestOnlyBacklogsWaitBesideWorkersUntilTheAllowanceIsUsed(t *testing.T) {
 	c := newCluster(t)
 	c.apply(t, meta.SetLevel(meta.LevelNewest))
 	backlog, failed := c.declare(t, "backlog"), c.declare(t, "failed")
 	for _, step := range []struct {
-		used   int64
+		gained int64
 		worked []string
 		blocks bool
-	}{{5000, nil, true}, {5000, []string{"/"}, false}, {5125, []string{"/"}, true}} {
-		bytes := map[string]VHostBytes{"/": {Used: step.used}}
-		c.report("a", GroupUsage{Group: 1, Term: 1, Bytes: bytes, Backlogs: []mq.QueueID{backlog}, Worked: step.worked})
+	}{{0, nil, true}, {1249, []string{"/"}, false}, {1250, []string{"/"}, true}} {
+		bytes, gained := map[string]VHostBytes{"/": {Used: 5000}}, map[string]int64{"/": step.gained}
+		c.report("a", GroupUsage{Group: 1, Term: 1, Bytes: bytes, Backlogs: []mq.QueueID{backlog}, Worked: step.worked, Gained: gained})
 		c.expectBlocked(t, backlog, true)
 		c.expectBlocked(t, failed, step.blocks)
 	}

@@ -3,6 +3,7 @@ package management
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -125,6 +126,62 @@ func TestAWorkerMovesFailedJobsAtAQuota(t *testing.T) {
 				}
 			}
 			nodetest.MustSucceed(t, d.Ack(false))
+		}
+	})
+}
+
+// fillUntilBlocked publishes a message every 100 ms, which lets the node measure each.
+func fillUntilBlocked(t *testing.T, n *nodetest.Node, ch *amqp091.Channel, queue string, bytes int) {
+	t.Helper()
+	for id := n.Broker.View().Queue("/", queue).ID; !n.Broker.Blocked.Blocks(id); nodetest.PassTime(t, 100*time.Millisecond) {
+		nodetest.MustSucceed(t, ch.Publish("", queue, false, false, amqp091.Publishing{Body: make([]byte, bytes)}))
+	}
+}
+
+// withWorkedQuota runs a test beside a worker that has the first of 100 jobs of 10 kB.
+func withWorkedQuota(t *testing.T, maxBytes string, test func(*testing.T, *nodetest.Node, <-chan amqp091.Delivery)) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
+		worker := n.Channel()
+		nodetest.DeclareFilledQueue(t, worker, "orders", nil, 100, 10_000)
+		n.ExpectCtl("", "set_vhost_limits", `{"max-bytes":`+maxBytes+`}`)
+
+		nodetest.MustSucceed(t, worker.Qos(1, 0, false))
+		deliveries, err := worker.Consume("orders", "", false, false, false, false, nil)
+		nodetest.MustSucceed(t, err)
+		nodetest.PassTime(t, 2*time.Second)
+		test(t, n, deliveries)
+	})
+}
+
+func TestAPublisherAtAQuotaLeavesRoomForFailedJobs(t *testing.T) {
+	withWorkedQuota(t, "1000000", func(t *testing.T, n *nodetest.Node, _ <-chan amqp091.Delivery) {
+		ch := n.Channel()
+		nodetest.Declare(t, ch, "audit")
+		nodetest.Declare(t, ch, "failed")
+
+		fillUntilBlocked(t, n, ch, "audit", 10_000)
+		if n.Broker.Blocked.Blocks(n.Broker.View().Queue("/", "failed").ID) {
+			t.Error("the queue for failed jobs is blocked too")
+		}
+	})
+}
+
+func TestPublishersDoNotRefillAVHostAboveItsQuota(t *testing.T) {
+	withWorkedQuota(t, "200000", func(t *testing.T, n *nodetest.Node, deliveries <-chan amqp091.Delivery) {
+		ch := n.Channel()
+		for job := range 100 {
+			queue := fmt.Sprint("other", job%8)
+			nodetest.Declare(t, ch, queue)
+			if !n.Broker.Blocked.Blocks(n.Broker.View().Queue("/", queue).ID) {
+				nodetest.MustSucceed(t, ch.Publish("", queue, false, false, amqp091.Publishing{Body: make([]byte, 10_000)}))
+			}
+			nodetest.MustSucceed(t, (<-deliveries).Ack(false))
+			nodetest.PassTime(t, 200*time.Millisecond)
+		}
+
+		if used := n.Broker.QuotaUsage("/"); used > 300_000 {
+			t.Errorf("the vhost holds %d bytes, with a quota of 200000", used)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/internal/budget"
+	"warren/mq"
 	"warren/node"
 	"warren/node/nodetest"
 )
@@ -95,6 +96,25 @@ func TestABlockedQueueStopsOnlyItsOwnChannel(t *testing.T) {
 		if b := <-blocked; b.Active {
 			t.Errorf("notification = %+v", b)
 		}
+		n.awaitCount("large", largeQueueMessages+1)
+	})
+}
+
+func TestABlockedQueueFreesTheOtherChannelsAfterAnAlarm(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		conn, ch, blocked := n.openPublisher()
+		other, err := conn.Channel()
+		nodetest.MustSucceed(t, err)
+
+		n.Broker.SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
+		n.publish(ch, "large", []byte("waits"))
+		n.publish(other, "small", []byte("passes"))
+		<-blocked
+
+		n.Broker.SetAlarm(mq.Alarm{})
+		n.awaitCount("small", 1)
+
+		n.headroom.Store(100 << 30)
 		n.awaitCount("large", largeQueueMessages+1)
 	})
 }
@@ -332,9 +352,9 @@ func TestStalledConsumersCannotPassAQuota(t *testing.T) {
 			nodetest.PassTime(t, time.Second)
 		}
 
-		// A quarter passes as keeping up. An eighth can pass beside workers, before its queue's consumer is known.
-		if excess := (n.Broker.QuotaUsage("/") - quota) / bodyBytes; excess < 3 || excess > 4 {
-			t.Errorf("%d messages have passed the quota, want 3 or 4", excess)
+		// A quarter passes as keeping up. Another can pass beside workers, before its queue's consumer is known.
+		if excess := (n.Broker.QuotaUsage("/") - quota) / bodyBytes; excess < 3 || excess > 5 {
+			t.Errorf("%d messages have passed the quota, want 3 to 5", excess)
 		}
 	})
 }
