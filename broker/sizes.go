@@ -33,6 +33,9 @@ func (b *Broker) QuotaUsage(vhost string) int64 { return b.Blocked.QuotaUsage(vh
 // IsAtQuota calls blocking.Table.IsAtQuota.
 func (b *Broker) IsAtQuota(vhost string) bool { return b.Blocked.IsAtQuota(vhost) }
 
+// FindCriticalDisk calls blocking.Table.FindCriticalDisk.
+func (b *Broker) FindCriticalDisk(id mq.GroupID) mq.NodeID { return b.Blocked.FindCriticalDisk(id) }
+
 // StoredBytes returns the size of the messages in all this node's replicas, including its transient queues and kept messages.
 func (b *Broker) StoredBytes() (bytes int64) {
 	for _, s := range b.allShards() {

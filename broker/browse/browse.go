@@ -20,7 +20,7 @@ type Query struct {
 	Header format.HeaderMatch
 	// CountBy names the header by which a Tally counts the selected messages. Count and BodyBytes are then ignored.
 	CountBy string
-	// Bare requests only positions and states, so no message is read.
+	// Bare requests only positions, states and estimated sizes, so no message is read.
 	Bare bool
 	// ByDue requests the messages that wait for a retry, ordered by due time. From is then the number to
 	// skip.

@@ -90,8 +90,11 @@ func (c *Collector) examine(m Message, r segment.Record) {
 	if c.Query.Stored {
 		content, m.DeadLetter = r.Body, r.Flags&queue.TrustedDeathHeaders != 0
 	}
-	m.BodyBytes = len(content.Body())
-	omitted := m.BodyBytes - int(min(c.Query.BodyBytes, uint64(m.BodyBytes)))
+	bodyBytes := len(content.Body())
+	omitted := bodyBytes - int(min(c.Query.BodyBytes, uint64(bodyBytes)))
+	if !c.Query.Bare {
+		m.BodyBytes = bodyBytes
+	}
 
 	// The copy keeps the rest of the chunk from staying in memory.
 	m.Content = slices.Clone(content[:len(content)-omitted])

@@ -154,7 +154,11 @@ func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Mess
 	first, last := chunk.Span()
 	for seq := at; seq >= first && seq <= last; {
 		if chunk.Has(seq) {
-			msgs = append(msgs, describeMessage(st, q, mq.Seq(seq)))
+			m := describeMessage(st, q, mq.Seq(seq))
+			if b.Query.Bare {
+				m.BodyBytes = int(b.l.bodies.WeightOf(uint64(b.id), seq))
+			}
+			msgs = append(msgs, m)
 		}
 		if !b.Query.IsSelective() && uint64(len(msgs)) >= b.Wanted() {
 			break

@@ -23,8 +23,6 @@ const (
 	stepMessages      = 256
 	// stepTimeout limits each request of a step. It is longer than any election.
 	stepTimeout = time.Minute
-	// alarmPollInterval is how often an order that is blocked by an alarm rechecks it.
-	alarmPollInterval = 250 * time.Millisecond
 )
 
 // ErrTooMany is returned when the node already runs maxRunningOrders orders.
@@ -177,6 +175,10 @@ func (m *Mover) execute(x *job) error {
 	if err != nil {
 		return err
 	}
+	if x.Order.enqueues() {
+		next = inSmallSteps(next)
+	}
+
 	for !x.isCancelled() {
 		messages, err := next()
 		if err != nil || messages == nil {
@@ -200,37 +202,6 @@ func (m *Mover) execute(x *job) error {
 		}
 	}
 	return nil
-}
-
-// blockingReason returns why an order must wait, or "". Only copies add to what a vhost holds.
-func (m *Mover) blockingReason(o *Order) string {
-	alarm := m.queues.AnyAlarm()
-	if alarm == "" && o.Copy && m.queues.IsAtQuota(o.Queue.VHost) {
-		return "the vhost has reached its limit max-bytes"
-	}
-	return alarm
-}
-
-// awaitAlarms blocks while an order has a blockingReason. It returns false if the order ends first.
-func (m *Mover) awaitAlarms(x *job) bool {
-	ticker := time.NewTicker(alarmPollInterval)
-	defer ticker.Stop()
-	for {
-		alarm := m.blockingReason(x.Order)
-		m.mu.Lock()
-		x.Waits = alarm
-		m.mu.Unlock()
-		if alarm == "" {
-			return true
-		}
-		select {
-		case <-ticker.C:
-		case <-x.cancelled:
-			return false
-		case <-m.ctx.Done():
-			return false
-		}
-	}
 }
 
 // moveBatch moves a batch of messages to one destination. It returns errNoProgress if the destination accepts

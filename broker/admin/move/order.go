@@ -96,6 +96,8 @@ type Queues interface {
 	AnyAlarm() string
 	// IsAtQuota reports whether a vhost has reached its limit max-bytes.
 	IsAtQuota(vhost string) bool
+	// FindCriticalDisk returns a node on whose disk a group would soon raise the alarm, or "".
+	FindCriticalDisk(mq.GroupID) mq.NodeID
 	View() *meta.View
 }
 
