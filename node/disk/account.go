@@ -54,7 +54,7 @@ var (
 	critical = threshold{percent: 6, bytesMax: 512 << 20}
 	// shortageBegins leaves room for the neighbours of a blocked queue, and for its messages that are on their way.
 	shortageBegins = threshold{percent: 12, bytesMax: 1024 << 20}
-	shortageEnds   = threshold{percent: 17, bytesMax: 1280 << 20}
+	shortageEnds   = threshold{percent: 15, bytesMax: 1280 << 20}
 	// nearlyShort is where only live messages may take more. It also lets the first of several similar disks block a queue.
 	nearlyShort = threshold{percent: 22, bytesMax: 4096 << 20}
 )

@@ -35,7 +35,7 @@ func TestOneQueueTakesMostOfAnyDisk(t *testing.T) {
 
 func TestShortageEndsAboveWhereItBegan(t *testing.T) {
 	withNode(t, shortDisk, func(t *testing.T, n *fakeNode) {
-		n.change(restTime, func(d *contents) { d.queues[0] -= 60 * mib })
+		n.change(restTime, func(d *contents) { d.queues[0] -= 40 * mib })
 		n.wantBlocked(t, "just above the beginning", 1)
 
 		n.change(restTime, func(d *contents) { d.queues[0] -= 20 * mib })

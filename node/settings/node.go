@@ -109,7 +109,7 @@ func clusterRows(c *Config) []Row {
 			Text: "How long a node must be down before its replicas move to other nodes. The metadata leader's value applies, so set it on all nodes."},
 		{Key: "raft.log_thread", Value: boolean(&c.LogThread).printWhen(!c.LogThread), Unset: "enabled", Example: "false",
 			Text: "On Linux, writes the Raft log from a dedicated thread, which saves CPU time. Durability is the same either way."},
-		{Key: "raft.log_file_size", Env: "WARREN_RAFT_LOG_FILE_SIZE", Value: sizeValue(&c.LogFileBytes).printIfSet(), Unset: "64 MiB or 1/64 of the disk, whichever is smaller", Example: "4MiB",
+		{Key: "raft.log_file_size", Env: "WARREN_RAFT_LOG_FILE_SIZE", Value: sizeValue(&c.LogFileBytes).printIfSet(), Unset: "64 MiB or 1/128 of the disk, whichever is smaller", Example: "4MiB",
 			Text: "The size of each file of the `wal` log, from 4 MiB to 64 MiB. A node allocates at least two. Small files suit tests: they leave less space in reserve for a full disk."},
 		{Key: "raft.log_store", Value: text(&c.LogStore), Default: "wal", Example: "boltdb",
 			Env: "WARREN_RAFT_LOG_STORE", Flag: "raft-log-store", Help: "storage `type` of the Raft logs: wal (one log per node) or boltdb (one file per Raft group) (default wal)",

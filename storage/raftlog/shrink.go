@@ -3,8 +3,8 @@ package raftlog
 import "errors"
 
 const (
-	// filesPerDiskMin makes a file much smaller than the free space at which a node blocks publishers.
-	filesPerDiskMin = 64
+	// filesPerDiskMin makes a file much smaller than the free space at which a node blocks publishers. A restart takes two more.
+	filesPerDiskMin = 128
 	// fittedFileBytesMin is the smallest result of FileBytesFor.
 	fittedFileBytesMin = 4 << 20
 	// rewritesPerFreedByteMax limits what Shrink writes for the space that it frees.
