@@ -275,7 +275,9 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	defer cancel()
 	result, err := s.restorePiece(ctx, p, target, r.URL.Query())
 	if err != nil {
-		s.log.Warn("failed to restore messages", "vhost", sourceQueue.VHost, "queue", sourceQueue.Name, "operator", o.Name, "err", err)
+		if s.restoreFailures.Due(err.Error(), time.Minute) {
+			s.log.Warn("failed to restore messages", "vhost", sourceQueue.VHost, "queue", sourceQueue.Name, "operator", o.Name, "err", err)
+		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = api.Refused(api.ExitUnavailable, "timed out restoring the messages of %v", sourceQueue)
 		}

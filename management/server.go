@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"warren/internal/loglimit"
 	"warren/internal/socket"
 	"warren/internal/typed"
 	"warren/management/amount"
@@ -48,6 +49,7 @@ type Server struct {
 	log               *slog.Logger
 	// proxyWarningOnce ensures that the login of a loopback user through a proxy is logged only once.
 	proxyWarningOnce sync.Once
+	restoreFailures  loglimit.Limiter // a restore that waits repeats its requests
 }
 
 // NewDoctor returns a Doctor for the node.

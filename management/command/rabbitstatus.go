@@ -61,8 +61,8 @@ func (t nodeTask) rabbitMQStatus(st *api.Status) api.Row {
 func memberAlarms(st *api.Status) []string {
 	alarms := []string{}
 	for _, m := range st.Members {
-		if m.Alarm != "" {
-			alarms = append(alarms, m.Name+": "+m.Alarm)
+		if alarm := m.CheckedAlarm(st.NodeID, false); alarm != "" {
+			alarms = append(alarms, m.Name+": "+alarm)
 		}
 	}
 	return alarms

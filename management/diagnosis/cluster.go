@@ -216,7 +216,7 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 		return nil
 	}
 	memory, disk := Values{}, Values{}
-	memoryText, diskText := textMemoryAlarm, textDiskAlarm
+	memoryText, diskText, diskAdvice := textMemoryAlarm, textDiskAlarm, adviceDiskAlarm
 	hasMemory, hasDisk := m.Alarms().Memory, m.Alarms().Disk
 	if n := s.nodeInfo(m.ID); n != nil {
 		hasMemory, hasDisk = n.MemoryAlarm, n.DiskAlarm
@@ -225,11 +225,15 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 			diskText, disk = textDiskAlarmFree, Values{"free_bytes": n.DiskFree, "limit_bytes": n.DiskLimit}
 		}
 	}
+	if m.Alarms().LacksInodes() {
+		diskText, diskAdvice, disk = textInodeAlarm, adviceInodeAlarm, Values{}
+	}
+
 	if hasMemory {
 		findings = append(findings, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).withAdvice(adviceMemoryAlarm, nodeCommand(m, "status", "--memory")))
 	}
 	if hasDisk {
-		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(adviceDiskAlarm, nodeCommand(m, "status")))
+		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(diskAdvice, nodeCommand(m, "status")))
 	}
 
 	for i, f := range findings {

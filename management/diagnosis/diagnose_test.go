@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/mq"
 	"warren/mq/mqtt"
 )
 
@@ -157,6 +158,11 @@ func TestClusterFindings(t *testing.T) {
 			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory -n node2",
 			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked. $ warren ctl status -n node3",
 			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive -n node1"}},
+		{"a lack of inodes is named", 3, func(s *State) {
+			s.Members[2].Alarm = mq.InodeAlarmText(0, 128)
+			s.Nodes[2].DiskAlarm, s.Nodes[2].DiskFree, s.Nodes[2].DiskLimit = true, 1<<30, 50<<20
+		}, []string{
+			"critical: node3 has a disk alarm, because too few inodes are free. Publishers are blocked.", "critical disk_alarm: = $ warren ctl status -n node3"}},
 		{"non-monitoring users see only alarms and a summary", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
 			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: = $ warren ctl status -n node1", "warning degraded: The cluster has reduced redundancy."}},
 		{"an unresponsive node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{

@@ -160,7 +160,7 @@ func (m *Monitor) checkDiskLocked() string {
 	case lacksBytes:
 		return formatReason("disk", !s.IsUnknown, "%d MiB free, the minimum is %d MiB", uint64(s.Available()), uint64(s.Limit))
 	case lacksInodes:
-		return fmt.Sprintf("low on disk: %d inodes free, the minimum is %d", s.FreeInodes, s.InodeLimit)
+		return mq.InodeAlarmText(s.FreeInodes, s.InodeLimit)
 	}
 	return ""
 }

@@ -184,7 +184,7 @@ func (s *Service) AwaitReplay(ctx context.Context, q *meta.Queue, id uint64) (pr
 	})
 
 	if err == nil && progress.Sent < progress.Total {
-		err = mq.Errorf(mq.PreconditionFailed, "the replay has stopped after %d of %d messages, because its destination was deleted or the others were erased", progress.Sent, progress.Total)
+		err = mq.Errorf(mq.PreconditionFailed, "the replay has omitted up to %d of %d messages, because they were erased or its destination was deleted", progress.Total-progress.Sent, progress.Total)
 	}
 	return progress, err
 }
